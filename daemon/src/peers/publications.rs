@@ -13,7 +13,6 @@ use hanse_base::id::GroupId;
 use hanse_runner::runner::Runner;
 use tokio::sync::watch;
 
-use crate::config::region_of;
 use crate::peers::directory::Directories;
 
 /// The dependencies of the publication tasks.
@@ -59,12 +58,7 @@ impl Publications {
         loop {
             changes.mark_unchanged();
             let others = self.others();
-            let state = self.federation.local().read_local();
-            let gone: Vec<_> = copy::groups(&state)
-                .into_iter()
-                .filter(|group| state.membership().removed_regions().contains(&region_of(group)))
-                .collect();
-            drop(state);
+            let gone = copy::of_removed_regions(&self.federation.local().read_local());
             let removals = join_all(gone.into_iter().map(|group| runner.drive(CopyRemoval(follower(group)))));
             let mirrors = join_all(others.into_iter().map(|group| runner.drive(follower(group))));
             let following = async {

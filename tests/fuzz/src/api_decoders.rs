@@ -24,10 +24,10 @@ pub(crate) fn yaml(body: &[u8]) -> bool {
 pub(crate) fn bearer_token(issuer: &Issuer, bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let desired = [issuer.audience().to_owned()];
-    assert!(issuer.verify(&text, &desired, NOW_MS, &|_| None).is_err(), "the issuer has not signed it");
+    assert!(issuer.verify(&text, &desired, NOW_MS, &|_| Vec::new()).is_err(), "the issuer has not signed it");
     let named = issuer.is_named_by(&text);
     let Some(signed) = issuer.sign_payload(bytes) else { return named };
-    let verified = issuer.verify(&signed, &desired, NOW_MS, &|_| None);
+    let verified = issuer.verify(&signed, &desired, NOW_MS, &|_| Vec::new());
     if let Ok(bearer) = &verified {
         assert!(issuer.is_named_by(&signed) && bearer.audiences == desired);
         assert!(bearer.user().name.starts_with("system:serviceaccount:"));

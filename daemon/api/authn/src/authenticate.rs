@@ -45,7 +45,7 @@ pub struct Authenticator {
     anonymous: Arc<User>,
 }
 
-type KeyLookup = dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync;
+type KeyLookup = dyn Fn(&ClusterId) -> Vec<Arc<PublicKeys>> + Send + Sync;
 
 impl Authenticator {
     /// `clients` verifies client certificates; without it no certificate is accepted.
@@ -56,7 +56,7 @@ impl Authenticator {
             clients,
             issuer: None,
             believed: None,
-            of_home: Box::new(|_| None),
+            of_home: Box::new(|_| Vec::new()),
             configuration: ArcSwapOption::empty(),
             webhook: ArcSwapOption::empty(),
             anonymous: Arc::new(User::anonymous()),
@@ -80,7 +80,7 @@ impl Authenticator {
         self.believed.as_ref().is_none_or(|believed| believed.contains(region))
     }
 
-    /// Also accepts tokens and certificates that a logical cluster's home has signed for that logical cluster.
+    /// Also accepts tokens and certificates that a logical cluster's home, or a former one, has signed for it.
     pub fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
         Self { of_home, ..self }
     }

@@ -48,9 +48,9 @@ pub struct Issuer {
     published: watch::Sender<String>,
 }
 
-/// Looks up the keys published by a logical cluster's home, if that is another region. They are accepted in addition to
-/// the local keys.
-pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Option<Arc<PublicKeys>> + Send + Sync);
+/// Looks up the keys published by a logical cluster's home and former homes in other regions. They are accepted in
+/// addition to the local keys.
+pub(crate) type HomeKeys<'a> = &'a (dyn Fn(&ClusterId) -> Vec<Arc<PublicKeys>> + Send + Sync);
 
 /// The contents of a token to be issued.
 pub struct Grant<'a> {
@@ -225,7 +225,8 @@ impl Issuer {
         of_home: HomeKeys<'_>,
     ) -> Result<Bearer, TokenError> {
         let claims = self.public_keys().claims(token).or_else(|refused| {
-            named_cluster(token).and_then(|cluster| of_home(&cluster)).ok_or(refused)?.claims(token)
+            let homes = named_cluster(token).map(|cluster| of_home(&cluster)).unwrap_or_default();
+            homes.iter().find_map(|keys| keys.claims(token).ok()).ok_or(refused)
         })?;
         let cluster = ClusterId::new(&claims.private.cluster).or(Err(TokenError::Unknown))?;
         if claims.issuer != self.name {

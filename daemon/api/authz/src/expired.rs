@@ -24,7 +24,7 @@ use hanse_api_authn::user::User;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::workspace_type::{BUILT_IN, SYSTEM_EXPORTS};
-use hanse_api_publication::copy;
+use hanse_api_publication::{copy, stay};
 
 /// The newest policy of a logical cluster that this region can get, whose grants may have expired.
 #[derive(Debug, Clone)]
@@ -77,8 +77,8 @@ impl RbacCache {
             Err(other) => return Err(other),
         };
         let view = self.federation.local().read_local();
-        match view.home_of(cluster) {
-            Some(group) if group != view.group() && copy::is_whole(&view, group, cluster) => {
+        match stay::authority(&view, cluster) {
+            Some(_) if copy::is_whole(&view, cluster) => {
                 Ok(LastKnown { policy: self.held(&view, cluster), expired: Some(why) })
             }
             _ => Err(why),
@@ -121,7 +121,7 @@ impl RbacCache {
         };
         let view = self.federation.local().read_local();
         // An incomplete copy may lack a restriction.
-        if view.home_of(&cluster).is_some_and(|group| !copy::is_whole(&view, group, &cluster)) {
+        if !copy::is_whole(&view, &cluster) {
             return Err(why);
         }
         let last = self.held(&view, &cluster);

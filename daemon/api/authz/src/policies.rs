@@ -12,6 +12,7 @@ use hanse_base::mutant::Mutant;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
+use hanse_store::transit::PARCEL_PREFIX;
 use serde_json::Value;
 
 use crate::decision::Rights;
@@ -20,16 +21,19 @@ use hanse_api_authn::user::User;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS};
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{DECIDING, excerpt, published, scope};
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::message::{PublicationError, PublicationRequest, ask};
+use hanse_api_publication::stay::{self, Stay};
 
 /// Capacity of the caches of parsed policies, in logical clusters. An evicted policy is parsed again on its next use.
 const POLICIES_CACHED: usize = 8_192;
 /// Timeout for fetching from the home when the local copy is usable.
 const HOME_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The most groups that one fetch asks, each the heir of the one before.
+const HOMES_ASKED_MAX: usize = 4;
 
 /// The required freshness of a policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,13 +52,15 @@ pub struct RbacCache {
     /// Tracks how far the local copies of other groups' publications are behind.
     pub lags: Arc<Lags>,
     held: Cache<ClusterId, Arc<LocalPolicy>>,
-    /// Policies fetched from other homes, each with its revision at the home.
-    fetched: Cache<ClusterId, (Revision, Arc<Policy>)>,
+    /// Policies fetched from other homes, each with that home and its revision there.
+    fetched: Cache<ClusterId, (GroupId, Revision, Arc<Policy>)>,
 }
 
 /// A policy built from the local replica's objects.
 struct LocalPolicy {
     policy: Arc<Policy>,
+    /// The group whose copy it was built from.
+    copy: Option<GroupId>,
     /// The revision of the last change to its source resources.
     changed: Revision,
     /// A state revision at which it is known to be current.
@@ -89,6 +95,7 @@ impl RbacCache {
     ) -> Result<T, ApiError> {
         let view = self.federation.local().read_local();
         if view.home_of(cluster) == Some(view.group())
+            && stay::authority(&view, cluster).is_none()
             && let Ok(decided) = decide(&Rights::of(user, &self.held(&view, cluster)))
         {
             return Ok(decided);
@@ -119,7 +126,7 @@ impl RbacCache {
     pub async fn of(&self, cluster: &ClusterId, user: &User, freshness: Freshness) -> Result<Arc<Policy>, ApiError> {
         let home = self.federation.local();
         let view = home.read_local();
-        let Some(group) = view.home_of(cluster).filter(|group| *group != home.group()) else {
+        let Some(group) = stay::authority(&view, cluster) else {
             let state = if freshness == Freshness::Local { view } else { home.read_linearizable().await? };
             return Ok(self.held(&state, cluster));
         };
@@ -127,7 +134,7 @@ impl RbacCache {
             if let Err(why) = self.expect_usable(&view, group, cluster) {
                 return self.fetch(group, cluster).await.or(Err(why));
             }
-            if self.must_ask_home(&view, group) {
+            if self.must_ask_about(&view, group, cluster) {
                 return match self.fetch(group, cluster).await {
                     Err(PublicationError::Refused(why)) => Err(ApiError::Unavailable(format!(
                         "the copy of the access rules is behind, and region {group:?} does not send them: {why}; please try again"
@@ -156,17 +163,22 @@ impl RbacCache {
         !Mutant::StaleCopyDecides.lives() && self.lags.is_behind(state, group) && self.reaches(group)
     }
 
+    /// Like [`RbacCache::must_ask_home`] for one logical cluster, of which this region may have only an earlier stay.
+    pub fn must_ask_about(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
+        self.must_ask_home(state, group) || !Stay::of(state, cluster).is_current && self.reaches(group)
+    }
+
     /// Checks that the copy of a logical cluster may be used for decisions while its home is unreachable.
     ///
     /// # Errors
     /// 503: the copy is too old or incomplete.
     pub fn expect_usable(&self, state: &State, group: &GroupId, cluster: &ClusterId) -> Result<(), ApiError> {
         self.expect_young(state, group)?;
-        if copy::is_whole(state, group, cluster) {
+        if copy::is_whole(state, cluster) {
             return Ok(());
         }
         Err(ApiError::OutOfReach(format!(
-            "region {group:?} is out of reach, and this region had no room for the access rules of the workspace: try again when it is back"
+            "region {group:?} is out of reach, and this region had no room for the access rules of the workspace, or no time to copy them: try again when it is back"
         )))
     }
 
@@ -191,10 +203,11 @@ impl RbacCache {
     /// their copies, however old.
     pub fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
         let (before, now) = (self.held.get(cluster), state.revision().0);
+        let Stay { copy: elsewhere, is_current, .. } = Stay::of(state, cluster);
+        let before = before.filter(|held| held.copy.as_ref() == elsewhere);
         if let Some(held) = before.as_ref().filter(|held| held.checked.load(Ordering::Relaxed) == now) {
             return Arc::clone(&held.policy);
         }
-        let elsewhere = state.home_of(cluster).filter(|group| *group != state.group());
         let resources = DECIDING.into_iter().chain([ROLES, ROLE_BINDINGS]);
         let changed = match elsewhere {
             Some(group) => copy::last_change(state, group),
@@ -206,8 +219,13 @@ impl RbacCache {
         }
         let mut entries = Vec::new();
         for resource in resources {
-            let scope = elsewhere
-                .map_or_else(|| scope(resource, Some(cluster)), |group| copy::scope(group, resource, Some(cluster)));
+            let scope = match elsewhere {
+                Some(group) => copy::scope(group, resource, Some(cluster)),
+                None if !is_current && resource == LOGICAL_CLUSTERS => {
+                    scope(&format!("{PARCEL_PREFIX}{resource}"), Some(cluster))
+                }
+                None => scope(resource, Some(cluster)),
+            };
             for (key, object) in state.list(&scope, None) {
                 let known = before.as_ref().and_then(|held| held.entries.get(&object.revision())).cloned();
                 let namespace = if elsewhere.is_some() { "" } else { key.namespace() };
@@ -221,6 +239,7 @@ impl RbacCache {
         let policy = Arc::new(Policy::new(cluster.clone(), entries.iter().map(|(_, entry)| entry.clone())));
         let held = LocalPolicy {
             policy: Arc::clone(&policy),
+            copy: elsewhere.cloned(),
             changed,
             checked: now.into(),
             entries: entries.into_iter().collect(),
@@ -229,28 +248,41 @@ impl RbacCache {
         policy
     }
 
-    /// Fetches the policy from the home, which sends the objects only if they have changed since the last fetch.
+    /// Fetches the policy from the home, which sends the objects only if they have changed since the last fetch. A
+    /// former home names its heir instead.
     async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Result<Arc<Policy>, PublicationError> {
-        let before = self.fetched.get(cluster);
-        let question = PublicationRequest::Cluster {
-            cluster: cluster.clone(),
-            known: before.as_ref().map(|(revision, _)| *revision),
-        };
-        let page = ask(&*self.federation, group, &question).await?;
-        if let Some((_, policy)) = before.filter(|(revision, _)| *revision == page.revision) {
+        let (home, mut group) = (self.federation.local(), group.clone());
+        for _ in 0..HOMES_ASKED_MAX {
+            if group == *home.group() {
+                match stay::opened(&**home, cluster).await {
+                    Ok(state) if state.cluster(cluster).is_some() => return Ok(self.held(&state, cluster)),
+                    _ => break,
+                }
+            }
+            let before = self.fetched.get(cluster).filter(|(from, ..)| *from == group);
+            let known = before.as_ref().map(|(_, revision, _)| *revision);
+            let question = PublicationRequest::Cluster { cluster: cluster.clone(), known };
+            let mut page = ask(&*self.federation, &group, &question).await?;
+            if let Some(heir) = page.heir.take() {
+                group = heir;
+                continue;
+            }
+            if let Some((.., policy)) = before.filter(|_| known == Some(page.revision)) {
+                return Ok(policy);
+            }
+            let entries =
+                page.items.into_iter().filter_map(|item| Some(Entry::of(published(&item.resource)?, "", item.object?)));
+            let policy = Arc::new(Policy::new(cluster.clone(), entries));
+            self.fetched.put(cluster.clone(), (group, page.revision, Arc::clone(&policy)));
             return Ok(policy);
         }
-        let entries =
-            page.items.into_iter().filter_map(|item| Some(Entry::of(published(&item.resource)?, "", item.object?)));
-        let policy = Arc::new(Policy::new(cluster.clone(), entries));
-        self.fetched.put(cluster.clone(), (page.revision, Arc::clone(&policy)));
-        Ok(policy)
+        Err(PublicationError::Unavailable("the workspace is between two regions".to_owned()))
     }
 }
 
 fn parse(state: &State, key: &Key, resource: &'static str, namespace: &str, object: &Object) -> Option<Entry> {
-    let object: Value = match key.resource() {
-        LOGICAL_CLUSTERS => excerpt(state, key, object)?,
+    let object: Value = match key.resource().trim_start_matches(PARCEL_PREFIX) {
+        LOGICAL_CLUSTERS => excerpt(state, &logical_cluster::key(&key.cluster())?, object)?,
         _ => serde_json::from_slice(&object.bytes()).ok()?,
     };
     Some(Entry::of(resource, namespace, object))

@@ -15,6 +15,7 @@ use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
 use hanse_api_http::cache::Cache;
 use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, type_of};
+use hanse_api_publication::stay;
 
 /// Capacity of the cache of compiled configurations and their issuers' keys. An evicted one is compiled again on its
 /// next use.
@@ -46,9 +47,10 @@ impl WorkspaceIssuers {
         now_ms: u64,
     ) -> Option<User> {
         let (place, name) = type_of(&state, cluster)?;
-        let group = state.home_of(&place)?;
-        let is_decided = group == state.group()
-            || policies.expect_usable(&state, group, &place).is_ok() && !policies.must_ask_home(&state, group);
+        state.home_of(&place)?;
+        let is_decided = stay::authority(&state, &place).is_none_or(|group| {
+            policies.expect_usable(&state, group, &place).is_ok() && !policies.must_ask_about(&state, group, &place)
+        });
         let mut policy = policies.held(&state, &place);
         drop(state);
         if !is_decided && policy.workspace_type(&name)?["spec"]["authenticationConfigurations"].is_array() {

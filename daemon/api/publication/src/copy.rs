@@ -13,6 +13,7 @@ use hanse_store::state::State;
 use serde::Deserialize;
 
 use crate::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
+use crate::stay::Stay;
 use hanse_api_kinds::binding::hashed;
 
 const CURSORS: &str = "published/cursors";
@@ -49,6 +50,20 @@ pub fn groups(state: &State) -> Vec<GroupId> {
     state.list(&all, None).filter_map(|(key, _)| GroupId::new(key.name()).ok()).collect()
 }
 
+/// The removed regions of whose copy anything is left.
+#[must_use]
+pub fn of_removed_regions(state: &State) -> Vec<GroupId> {
+    let removed = state.membership().removed_regions().iter().filter_map(|region| GroupId::new(region.as_str()).ok());
+    removed.filter(|group| state.usage(&place(group)).objects > 0).collect()
+}
+
+/// Whether the copy lacks an object that the group still publishes.
+pub(crate) fn lacks_objects(state: &State, group: &GroupId) -> bool {
+    let has_left = |cluster: ClusterId| state.custody(&cluster).is_some() && state.home_of(&cluster) != Some(group);
+    let marks = scope(group, LEFT_OUT, None);
+    state.list(&marks, None).any(|(key, _)| !ClusterId::new(key.namespace()).is_ok_and(has_left))
+}
+
 /// The number of objects omitted from the copy for lack of space.
 #[must_use]
 pub fn left_out(state: &State, group: &GroupId) -> u64 {
@@ -65,7 +80,12 @@ pub fn first_left_out(state: &State, group: &GroupId) -> Option<ClusterId> {
 
 /// Whether the copy of a logical cluster has every object that affects authorization. Any missing one could be a
 /// revocation.
-pub fn is_whole(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
+pub fn is_whole(state: &State, cluster: &ClusterId) -> bool {
+    let stay = Stay::of(state, cluster);
+    let Some(group) = stay.copy else { return true };
+    if stay.is_partial {
+        return false;
+    }
     let marks = scope(group, LEFT_OUT, Some(cluster));
     let is_of_schema = |key: &Key| [SCHEMAS, CONVERSIONS].iter().any(|resource| key.name().starts_with(resource));
     left_out(state, group) == 0
@@ -121,17 +141,14 @@ pub fn stored_as(resource: &str) -> String {
 pub struct Origin {
     /// The logical cluster that publishes the objects.
     pub cluster: ClusterId,
-    /// Its home, if that is another group.
+    /// The group whose copy has them: its home, or during a move a former one. `None` for its own objects.
     pub elsewhere: Option<GroupId>,
 }
 
 impl Origin {
-    /// Determines the source from the tree. A logical cluster without a known home counts as local.
+    /// Determines the source: see [`Stay::of`]. A logical cluster without a known home counts as local.
     pub fn of(state: &State, cluster: &ClusterId) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            elsewhere: state.home_of(cluster).filter(|group| *group != state.group()).cloned(),
-        }
+        Self { cluster: cluster.clone(), elsewhere: Stay::of(state, cluster).copy.cloned() }
     }
 
     /// The local scope that holds the logical cluster's published objects of `resource`.

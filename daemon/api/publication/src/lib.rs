@@ -14,8 +14,8 @@
 //!
 //! It must not know how the copies are used: authorization, admission and exports read them.
 //!
-//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], `intake`, [`mirror`], [`lag`],
-//! `region_keys`.
+//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], [`stay`], `intake`, [`mirror`],
+//! [`lag`], `region_keys`.
 
 pub mod excerpt;
 pub mod message;
@@ -27,3 +27,4 @@ mod intake;
 pub mod lag;
 pub mod mirror;
 pub mod region_keys;
+pub mod stay;

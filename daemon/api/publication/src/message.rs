@@ -1,7 +1,7 @@
 //! The protocol for fetching publications: JSON in a forwarded request without a user. The version is part of the
 //! target; a daemon that does not know it responds with 404.
 
-use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
 use http_body_util::{BodyExt, Limited};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -46,10 +46,17 @@ pub enum PublicationRequest {
         /// The time that the response may wait for a change.
         wait_ms: u64,
     },
+    /// Asks which logical clusters a list may lack a part of, because they have moved. Older versions respond with 400.
+    Unsettled {
+        /// The logical clusters in question.
+        clusters: Vec<ClusterId>,
+        /// The revision of the list's first page.
+        since: Revision,
+    },
 }
 
 /// The response to a [`PublicationRequest`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Page {
     /// The items hold all changes up to this revision of the publishing group.
     pub revision: Revision,
@@ -57,6 +64,18 @@ pub struct Page {
     pub items: Vec<Item>,
     /// Whether the page was full.
     pub(crate) more: bool,
+    /// Logical clusters that have moved to the group, with their epochs. A page of changes has all their publications.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) arrivals: Vec<(ClusterId, Epoch)>,
+    /// Whether the page leaves out changes of logical clusters that the group does not serve.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) withheld: bool,
+    /// The response to [`PublicationRequest::Unsettled`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unsettled: Vec<ClusterId>,
+    /// The group to ask instead, in response to [`PublicationRequest::Cluster`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heir: Option<GroupId>,
 }
 
 /// One published object, or its removal.

@@ -1,26 +1,30 @@
 //! Maintains the copy of one other group's publications: lists them, then follows changes from a cursor. The runner
 //! runs it on the group's leader.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_base::clock::Clock;
-use hanse_base::id::{GroupId, Revision};
+use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
 use hanse_base::net::BoxFuture;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::Wake;
+use hanse_store::format;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::copy;
 use crate::excerpt::PUBLISHED;
 use crate::intake::Intake;
 pub use crate::message::PublicationError;
 use crate::message::{Page, PublicationRequest, ask};
+use crate::region_keys;
+use crate::stay::{self, Stay};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::WorkspaceLimits;
 
@@ -33,7 +37,15 @@ const GATHER: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval for checking for free space while objects are omitted.
 const ROOM_EVERY: Duration = Duration::from_secs(2);
-const DELETIONS_MAX: usize = 1_000;
+/// The most deletions or marks in one transaction, and logical clusters in one question.
+const BATCH_MAX: usize = 1_000;
+/// The least time between two searches for the publications that moves have made obsolete.
+const SWEEP_EVERY: Duration = Duration::from_secs(30);
+/// The time for which the copy of a removed region keeps the logical clusters that still seem to be at home there. A
+/// region that was away may learn of the removal before it learns of their moves.
+const STRANDED_KEPT: Duration = Duration::from_secs(5);
+/// The interval for checking whether the rest of a removed region's copy is still in use.
+const REMOVAL_EVERY: Duration = Duration::from_secs(1);
 
 /// Follows one group.
 pub struct PublicationMirror {
@@ -46,6 +58,8 @@ pub struct PublicationMirror {
     position: Option<Revision>,
     /// Whether the last step succeeded.
     is_following: bool,
+    created: Instant,
+    swept: Option<Instant>,
 }
 
 impl PublicationMirror {
@@ -66,6 +80,8 @@ impl PublicationMirror {
             bytes_max: limits.copy_bytes_max,
             position: None,
             is_following: false,
+            created: Instant::now(),
+            swept: None,
         }
     }
 
@@ -98,9 +114,11 @@ impl PublicationMirror {
     pub async fn step(&mut self, wait: Duration) -> Result<(), PublicationError> {
         let state = self.state().await?;
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
-        let lacks_objects = copy::left_out(&state, &self.group) > 0;
+        let lacks_objects = copy::lacks_objects(&state, &self.group);
         let can_be_completed = lacks_objects && self.intake(&state).has_room();
+        let obsolete = self.obsolete(&state);
         drop(state);
+        self.delete(&fence, obsolete).await?;
         let Some(cursor) = cursor.filter(|cursor| cursor.resources == *PUBLISHED && !can_be_completed) else {
             self.position = None;
             return self.list(&fence).await;
@@ -112,15 +130,52 @@ impl PublicationMirror {
             Err(PublicationError::Expired) => return self.list(&fence).await,
             page => page?,
         };
-        let mut operations = self.intake(&*self.state().await?).take(&page.items)?.operations;
+        let Some(mut operations) = self.changes(&*self.state().await?, &page)? else { return self.list(&fence).await };
         let now_ms = self.clock.wall_ms();
         // Store the cursor even if the items change nothing: each daemon compares it with the group's last change.
-        if !page.items.is_empty() || Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every {
+        let is_due = Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every;
+        if !page.items.is_empty() || page.withheld || is_due {
             operations.extend(self.cursor(page.revision, if page.more { cursor.confirmed_ms } else { now_ms }));
         }
         self.commit(&fence, operations).await?;
         self.position = Some(page.revision);
         Ok(())
+    }
+
+    /// The writes for a page of changes. An arrival replaces all that the copy has of its logical cluster. `None` if
+    /// that is too much for one transaction.
+    fn changes(&self, state: &State, page: &Page) -> Result<Option<Vec<Operation>>, PublicationError> {
+        let taken = self.intake(state).take(&page.items)?;
+        let (place, kept) = (copy::place(&self.group), taken.keys.iter().collect::<BTreeSet<_>>());
+        let mut replacing = Vec::new();
+        for (cluster, epoch) in &page.arrivals {
+            let held = state.namespace_content(&place, cluster.as_str(), None);
+            let gone = held.filter(|key| !kept.contains(key) && !stay::is_mark(key));
+            replacing.extend(gone.cloned().map(Operation::Delete));
+            replacing.extend(stay::put_mark(&self.group, cluster, *epoch));
+        }
+        Ok((replacing.len() <= BATCH_MAX).then(|| taken.operations.into_iter().chain(replacing).collect()))
+    }
+
+    /// The keys of the stays that later ones have replaced, if it is time to look for them.
+    fn obsolete(&mut self, state: &State) -> Vec<Key> {
+        if self.swept.is_some_and(|at| at.elapsed() < SWEEP_EVERY) || !stay::has_seen_moves(state) {
+            return Vec::new();
+        }
+        self.swept = Some(Instant::now());
+        self.keys_of(state, |cluster| stay::is_obsolete(state, &self.group, cluster))
+    }
+
+    /// The keys that the copy has of the selected logical clusters. The cursor is of none.
+    fn keys_of(&self, state: &State, selects: impl Fn(&ClusterId) -> bool) -> Vec<Key> {
+        let (place, mut selected, mut keys) = (copy::place(&self.group), BTreeMap::new(), Vec::new());
+        for key in state.cluster_content(&place, None) {
+            let decide = || ClusterId::new(key.namespace()).is_ok_and(|cluster| selects(&cluster));
+            if *selected.entry(key.namespace()).or_insert_with(decide) {
+                keys.push(key.clone());
+            }
+        }
+        keys
     }
 
     /// Lists everything, and commits the differences.
@@ -130,39 +185,89 @@ impl PublicationMirror {
         self.list(&fence).await
     }
 
-    /// Removes the copy of a group that has left the federation.
+    /// Removes the copy of a group that has left the federation, and records its keys. Returns false while a part must
+    /// stay: that of a logical cluster which has moved away, and of which this group has no later stay yet.
     ///
     /// # Errors
     /// The local group is unavailable.
-    pub async fn forget(&self) -> Result<(), PublicationError> {
-        let fence = self.fence(&*self.state().await?);
-        self.keep_only(&fence, &BTreeSet::new()).await?;
-        self.commit(&fence, vec![Operation::Delete(copy::cursor_key(&self.group))]).await
+    pub async fn forget(&self) -> Result<bool, PublicationError> {
+        let (state, group) = (self.state().await?, &self.group);
+        let has_moves = state.format() >= format::WITH_MOVES;
+        let keeps_stranded = has_moves && state.is_removed(group) && self.created.elapsed() < STRANDED_KEPT;
+        let is_used = |cluster: &ClusterId| {
+            Stay::of(&state, cluster).copy == Some(group) && (keeps_stranded || state.home_of(cluster) != Some(group))
+        };
+        let (is_done, gone) = (self.keys_of(&state, is_used).is_empty(), self.keys_of(&state, |id| !is_used(id)));
+        let (fence, keys) = (self.fence(&state), region_keys::keep(&state, group).filter(|_| has_moves));
+        let cursor = Some(copy::cursor_key(group)).filter(|key| state.get(key).is_some());
+        drop(state);
+        self.commit(&fence, keys.into_iter().collect()).await?;
+        self.delete(&fence, gone).await?;
+        self.delete(&fence, cursor.into_iter().collect()).await?;
+        Ok(is_done)
     }
 
     /// Copies everything, page by page. The cursor is the first page's revision, so later changes are replayed.
     async fn list(&self, fence: &Precondition) -> Result<(), PublicationError> {
         let begun_ms = self.clock.wall_ms();
-        let (mut after, mut first, mut listed) = (None, None, BTreeSet::new());
+        let (mut after, mut first, mut listed, mut stays) = (None, None, BTreeSet::new(), Vec::new());
         loop {
             let mut page = self.ask(&PublicationRequest::List { after }, Duration::ZERO).await?;
             let revision = *first.get_or_insert(page.revision);
             let taken = self.intake(&*self.state().await?).take(&page.items)?;
             self.commit(fence, taken.operations).await?;
             listed.extend(taken.keys);
+            stays.append(&mut page.arrivals);
             after = page.items.pop().filter(|_| page.more).map(|item| (item.resource, item.cluster, item.name));
             if after.is_none() {
-                self.keep_only(fence, &listed).await?;
+                self.complete(fence, listed, stays, revision).await?;
                 return self.commit(fence, self.cursor(revision, begun_ms).into_iter().collect()).await;
             }
         }
     }
 
-    async fn keep_only(&self, fence: &Precondition, kept: &BTreeSet<Key>) -> Result<(), PublicationError> {
-        let (state, place, cursor) = (self.state().await?, copy::place(&self.group), copy::cursor_key(&self.group));
-        let gone = state.cluster_content(&place, None).filter(|key| **key != cursor && !kept.contains(*key));
-        let deletions: Vec<Operation> = gone.cloned().map(Operation::Delete).collect();
-        for part in deletions.chunks(DELETIONS_MAX) {
+    /// Ends a list that began at `since`: deletes what it lacks, and marks the stays that it has as a whole. Leaves out
+    /// the logical clusters that have left the group, or have arrived during the list.
+    async fn complete(
+        &self,
+        fence: &Precondition,
+        mut listed: BTreeSet<Key>,
+        mut stays: Vec<(ClusterId, Epoch)>,
+        since: Revision,
+    ) -> Result<(), PublicationError> {
+        let (state, place) = (self.state().await?, copy::place(&self.group));
+        listed.extend(stays.iter().filter_map(|(cluster, _)| stay::mark_key(&self.group, cluster)));
+        listed.insert(copy::cursor_key(&self.group));
+        stays.retain(|(cluster, epoch)| stay::mark(&state, &self.group, cluster) != Some(*epoch));
+        let mut gone: Vec<Key> =
+            state.cluster_content(&place, None).filter(|key| !listed.contains(*key)).cloned().collect();
+        drop(state);
+        let mut doubtful: BTreeSet<ClusterId> = stays.iter().map(|(cluster, _)| cluster.clone()).collect();
+        doubtful.extend(gone.iter().filter_map(|key| ClusterId::new(key.namespace()).ok()));
+        let (doubtful, mut unsettled) = (Vec::from_iter(doubtful), BTreeSet::<ClusterId>::new());
+        for part in doubtful.chunks(BATCH_MAX) {
+            match self.ask(&PublicationRequest::Unsettled { clusters: part.to_vec(), since }, Duration::ZERO).await {
+                // A version without moves.
+                Err(PublicationError::Refused(_)) => break,
+                page => unsettled.extend(page?.unsettled),
+            }
+        }
+        gone.retain(|key| !unsettled.contains(key.namespace()));
+        stays.retain(|(cluster, _)| !unsettled.contains(cluster));
+        self.delete(fence, gone).await?;
+        for part in stays.chunks(BATCH_MAX) {
+            let marks: Vec<Operation> =
+                part.iter().filter_map(|(cluster, epoch)| stay::put_mark(&self.group, cluster, *epoch)).collect();
+            self.commit(fence, marks).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the marks first, so that no rest of a stay passes for the whole.
+    async fn delete(&self, fence: &Precondition, mut keys: Vec<Key>) -> Result<(), PublicationError> {
+        keys.sort_by_key(|key| !stay::is_mark(key));
+        let deletions: Vec<Operation> = keys.into_iter().map(Operation::Delete).collect();
+        for part in deletions.chunks(BATCH_MAX) {
             self.commit(fence, part.to_vec()).await?;
         }
         Ok(())
@@ -235,10 +340,10 @@ impl Reconciler for CopyRemoval {
 
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(async {
-            self.0.forget().await.map_err(|error| {
+            let is_done = self.0.forget().await.map_err(|error| {
                 ReconcileError::Failed(format!("the copy of the removed region {} stays: {error}", self.0.group))
             })?;
-            Ok(Wake::default())
+            Ok(if is_done { Wake::default() } else { Wake::after(REMOVAL_EVERY) })
         })
     }
 }

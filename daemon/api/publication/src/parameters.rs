@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::excerpt::{EXPORTS, scope};
+use crate::stay;
 use hanse_api_kinds::crds::{CRDS, CrdCache, ServedKind};
 use hanse_api_kinds::stored_object::parsed;
 
@@ -47,12 +48,12 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    /// Finds the references of all logical clusters that have an export.
+    /// Finds the references of all logical clusters that have an export, and are served here.
     pub(super) fn all(crds: &CrdCache, state: &State) -> Vec<Self> {
         let providers: BTreeSet<ClusterId> =
             state.list(&scope(EXPORTS, None), None).map(|(key, _)| key.cluster()).collect();
         let mut all = Vec::new();
-        for cluster in &providers {
+        for cluster in providers.iter().filter(|cluster| !stay::is_away(state, cluster)) {
             for (bindings, policies) in POLICIES {
                 for (key, object) in state.list(&scope(bindings, Some(cluster)), None) {
                     let binding = parsed(&object.bytes()).unwrap_or_default();

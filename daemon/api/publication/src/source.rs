@@ -1,12 +1,13 @@
 //! Serves this group's publications to other regions, from linearizable reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use hanse_base::id::{ClusterId, Revision};
+use hanse_base::id::{ClusterId, Epoch, Revision};
 use hanse_store::event_kind::EventKind;
-use hanse_store::history::Compacted;
+use hanse_store::history::{Compacted, Event};
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -16,14 +17,18 @@ use tokio::sync::watch;
 use crate::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
 use crate::message::{Item, Page, PublicationRequest, RESPONSE_BYTES_MAX};
 use crate::parameters::{self, Reference};
+use crate::stay;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::ForwardedResponse;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::CrdCache;
+use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 
 /// A page ends with the object that reaches one of these limits.
 const PAGE_BYTES: usize = 1 << 20;
 const PAGE_ITEMS: usize = 1_000;
+/// The most arrivals in a page of changes. Each adds all publications of its logical cluster.
+const ARRIVALS_MAX: usize = 32;
 /// The longest wait for a change.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -46,7 +51,7 @@ pub async fn respond(
 async fn page(home: &dyn Home, crds: &CrdCache, question: &[u8]) -> Result<Page, ApiError> {
     match serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))? {
         PublicationRequest::Cluster { cluster, known } => {
-            of_cluster(crds, &*home.read_linearizable().await?, &cluster, known)
+            of_cluster(crds, &*stay::opened(home, &cluster).await?, &cluster, known)
         }
         PublicationRequest::List { after } => {
             let after = after.map(|(resource, cluster, name)| {
@@ -59,7 +64,16 @@ async fn page(home: &dyn Home, crds: &CrdCache, question: &[u8]) -> Result<Page,
                 PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>(),
             );
             let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
-            Ok(filled(crds, &state, keys, PAGE_ITEMS, PAGE_BYTES))
+            let served = keys.filter(|key| !stay::is_away(&state, &key.cluster()));
+            let page = filled(crds, &state, served, PAGE_ITEMS, PAGE_BYTES);
+            let doors = page.items.iter().filter(|item| item.resource == LOGICAL_CLUSTERS);
+            let arrivals = doors.filter_map(|item| stay::later_stay(&state, item.cluster.clone())).collect();
+            Ok(Page { arrivals, ..page })
+        }
+        PublicationRequest::Unsettled { mut clusters, since } => {
+            let state = home.read_linearizable().await?;
+            clusters.retain(|cluster| stay::is_unsettled(&state, cluster, since));
+            Ok(Page { revision: state.revision(), unsettled: clusters, ..Page::default() })
         }
         PublicationRequest::Changes { after, wait_ms } => {
             changes(home, crds, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
@@ -85,13 +99,19 @@ async fn head(home: &dyn Home, known: Revision, wait: Duration) -> Page {
         drop(view);
         tokio::time::timeout(wait, any_event(subscriptions)).await.unwrap_or_default();
     }
-    Page { revision: newest(&home.read_local()), items: Vec::new(), more: false }
+    Page { revision: newest(&home.read_local()), ..Page::default() }
 }
 
 fn of_cluster(crds: &CrdCache, state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, ApiError> {
+    if stay::is_away(state, cluster) {
+        return match state.home_of(cluster).filter(|home| *home != state.group()) {
+            Some(heir) => Ok(Page { heir: Some(heir.clone()), ..Page::default() }),
+            None => Err(ApiError::Unavailable(format!("{cluster} has not arrived yet"))),
+        };
+    }
     let revision = DECIDING.iter().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default();
     if known == Some(revision) {
-        return Ok(Page { revision, items: Vec::new(), more: false });
+        return Ok(Page { revision, ..Page::default() });
     }
     let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
@@ -136,31 +156,51 @@ async fn changes(home: &dyn Home, crds: &CrdCache, after: Revision, wait: Durati
         revision = revision.min(subscription.position());
     }
     events.retain(|event| event.revision <= revision);
+    let all = events.len();
+    events.retain(|event| !stay::is_away(&state, &event.key.cluster()));
     events.sort_by_key(|event| event.revision);
-    let mut page = filled(crds, &state, events.iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
-    let last = events.iter().take(page.items.len()).next_back().filter(|_| page.more);
-    // A logical cluster publishes more from its first export on, and less after its last.
-    let turning = events
-        .iter()
-        .take(page.items.len())
-        .filter(|event| event.key.resource() == EXPORTS && event.kind != EventKind::Modified);
-    let providers: BTreeSet<ClusterId> = turning.map(|event| event.key.cluster()).collect();
-    let scopes = providers.iter().flat_map(|cluster| {
-        OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster)))
-    });
-    let scopes: Vec<_> = scopes.collect();
     // After an interruption a follower sends no wait, and gets all parameters again. The daemon that served it before
     // may be of a version that publishes none.
     let mut references = Reference::all(crds, &state);
     references.retain(|reference| wait.is_zero() || reference.is_newer(&state, after));
+    let page = of_events(crds, &state, &events, &references, revision);
+    Ok(Page { withheld: events.len() < all, ..page.ok_or_else(|| expired(Compacted { oldest: revision }))? })
+}
+
+/// The page for the first of the events up to `revision`; `None` if what they bring along does not fit into one.
+fn of_events(
+    crds: &CrdCache,
+    state: &State,
+    events: &[Arc<Event>],
+    references: &[Reference],
+    revision: Revision,
+) -> Option<Page> {
+    let mut arriving = events.iter().enumerate().filter(|(_, event)| stay::arrival(state, event).is_some());
+    let end = arriving.nth(ARRIVALS_MAX).map_or(events.len(), |(index, _)| index);
+    let mut page = filled(crds, state, events[..end].iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
+    page.more |= end < events.len();
+    let taken = &events[..page.items.len()];
+    page.revision = taken.last().filter(|_| page.more).map_or(revision, |event| event.revision);
+    let arrivals: BTreeMap<ClusterId, Epoch> = taken.iter().filter_map(|event| stay::arrival(state, event)).collect();
+    // A logical cluster publishes more from its first export on, and less after its last.
+    let turning = taken.iter().filter(|event| event.key.resource() == EXPORTS && event.kind != EventKind::Modified);
+    let providers: BTreeSet<ClusterId> = turning.map(|event| event.key.cluster()).collect();
+    let mut scopes = Vec::new();
+    for cluster in providers.iter().filter(|cluster| !arrivals.contains_key(*cluster)) {
+        scopes.extend(OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster))));
+    }
+    for cluster in arrivals.keys() {
+        scopes.extend(PUBLISHED.iter().map(|resource| scope(resource, Some(cluster))));
+    }
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
     let further =
-        filled(crds, &state, keys.chain(references.iter().map(|reference| &reference.key)), PAGE_ITEMS, PAGE_BYTES);
+        filled(crds, state, keys.chain(references.iter().map(|reference| &reference.key)), PAGE_ITEMS, PAGE_BYTES);
     if further.more {
-        return Err(expired(Compacted { oldest: revision }));
+        return None;
     }
     page.items.extend(further.items);
-    Ok(Page { revision: last.map_or(revision, |event| event.revision), ..page })
+    page.arrivals.extend(arrivals);
+    Some(page)
 }
 
 /// Completes at the first event of any subscription, or when one has lost events.
@@ -184,7 +224,7 @@ fn filled<'a>(
     items_max: usize,
     bytes_max: usize,
 ) -> Page {
-    let (mut page, mut bytes) = (Page { revision: state.revision(), items: Vec::new(), more: false }, 0);
+    let (mut page, mut bytes) = (Page { revision: state.revision(), ..Page::default() }, 0);
     for key in keys {
         if page.items.len() >= items_max || bytes >= bytes_max {
             return Page { more: true, ..page };

@@ -15,7 +15,7 @@ use hanse_api_http::request::{Probe, Request, RequestKind};
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
 use hanse_api_http::version::version;
-use hanse_api_publication::copy;
+use hanse_api_publication::{copy, region_keys};
 
 /// Whether a request is for one of these pages.
 pub(crate) fn has(kind: &RequestKind) -> bool {
@@ -36,11 +36,15 @@ pub(crate) fn page(services: &Services, request: &Request, place: &RouteTarget) 
             let mut keys = vec![issuer.public_keys()];
             keys.extend(copy::groups(&state).iter().filter_map(of));
             let mut url = services.url.clone();
-            // If regions have their own keys, a logical cluster lists only those of its home.
+            // If regions have their own keys, a logical cluster lists only those of its home and its former homes.
             if let RouteTarget::Here(located) = place {
-                let differ = keys.iter().any(|other| other.text() != keys[0].text());
+                let mut counting = services.region_keys.of_cluster(&state, &located.cluster);
+                if counting.is_empty() || region_keys::signers(&state, &located.cluster).contains(&state.group()) {
+                    counting.insert(0, issuer.public_keys());
+                }
+                let differ = keys.iter().chain(&counting).any(|other| other.text() != keys[0].text());
                 if differ {
-                    keys = vec![of(&located.group).unwrap_or_else(|| issuer.public_keys())];
+                    keys = counting;
                 }
                 // The RBAC of `root` guards the host's page, so a tenant cannot grant access to it.
                 if differ || located.cluster.as_str() != ROOT {

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_context::services::Services;
+use hanse_api_publication::stay;
 use hanse_base::id::{ClusterId, Epoch, Revision};
 use hanse_base::mutant::Mutant;
 use hanse_base::net::BoxFuture;
@@ -164,6 +165,9 @@ impl Move<'_> {
     async fn step(&self, state: Arc<State>, copies: &Semaphore) -> Result<(), Halt> {
         let Transit { epoch, peer, phase, .. } = &self.transit;
         let (is_removed, is_superseded) = (state.is_removed(peer), state.epoch(self.id) > *epoch);
+        if *phase == Phase::Left && is_superseded && stay::needs_parcel(&state, self.id) {
+            return Err(Halt::Wait("the publications of the new home have not been copied".to_owned()));
+        }
         // A target that has lost the objects must not make the source drop its own. Any parcel has one, its label.
         let is_lost = is_superseded && state.is_content_lost(self.id) && state.moving_objects(self.id) > 1;
         let is_late = is_superseded && !Mutant::ArrivesInAnyEpoch.lives();

@@ -35,7 +35,7 @@ use hanse_api_kinds::stored_object::{self, annotate_cluster, set_annotation};
 use hanse_api_kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
-use hanse_api_publication::region_keys::KEYS_ANNOTATION;
+use hanse_api_publication::region_keys::{KEYS_ANNOTATION, REMOVED_KEYS_ANNOTATION, of_removed_regions};
 
 use crate::handover::profile::{self, Settings};
 use crate::survival;
@@ -101,6 +101,9 @@ impl SystemObjects {
         let mut shards = shards(&state, &now, self.settings.as_ref());
         if let Some((own, keys)) = shards.first_mut().zip(self.keys.as_mut()) {
             set_annotation(own, KEYS_ANNOTATION, &keys.borrow_and_update());
+            if let Some(kept) = of_removed_regions(&state) {
+                set_annotation(own, REMOVED_KEYS_ANNOTATION, &kept);
+            }
         }
         let all = shard::scope();
         let gone =

@@ -85,10 +85,9 @@ pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: H
     let [GeneralName::URI(uri)] = leaf.subject_alternative_name().ok()??.value.general_names[..] else { return None };
     let cluster = ClusterId::new(uri.strip_prefix(CLUSTER_URI)?).ok()?;
     let valid_s = Some(validity(std::slice::from_ref(der))).filter(|valid_s| valid_s.contains(&(now_ms / 1_000)))?;
-    let keys = [Some(issuer.public_keys()), of_home(&cluster)];
+    let keys: Vec<_> = std::iter::once(issuer.public_keys()).chain(of_home(&cluster)).collect();
     let key = keys
         .iter()
-        .flatten()
         .flat_map(|keys| keys.all())
         .find(|key| key.has_signed_certificate(leaf.tbs_certificate.as_ref(), &leaf.signature_value.data))?;
     // A certificate with several common names may still be valid, and only its first name was checked when it was issued.
@@ -175,22 +174,22 @@ mod tests {
     fn a_certificate_counts_in_its_cluster_its_time_and_its_federation() {
         let own = issuer();
         let chain = [issued(&own, &request("east")).unwrap()];
-        let user = verify(&own, &chain, 10_000, &|_| None).unwrap().user;
+        let user = verify(&own, &chain, 10_000, &|_| Vec::new()).unwrap().user;
         assert_eq!(user.groups, ["agents", "east", "system:authenticated"]);
         assert_eq!(user.extra[SCOPES], ["cluster:abc"]);
         assert!(
-            verify(&own, &chain, 9_999, &|_| None).is_none()
-                && verify(&own, &chain, 3_000_000_001_000, &|_| None).is_none()
+            verify(&own, &chain, 9_999, &|_| Vec::new()).is_none()
+                && verify(&own, &chain, 3_000_000_001_000, &|_| Vec::new()).is_none()
         );
-        assert!(verify(&issuer(), &chain, 10_000, &|_| None).is_none());
+        assert!(verify(&issuer(), &chain, 10_000, &|_| Vec::new()).is_none());
         assert!(
-            verify(&own, &[[&chain[0][..], &[0]].concat()], 10_000, &|_| None).is_none(),
+            verify(&own, &[[&chain[0][..], &[0]].concat()], 10_000, &|_| Vec::new()).is_none(),
             "its key would not be proved"
         );
         for at in 0..chain[0].len() {
             let mut changed = chain.clone();
             changed[0][at] ^= 1;
-            assert!(verify(&own, &changed, 10_000, &|_| None).is_none(), "byte {at}");
+            assert!(verify(&own, &changed, 10_000, &|_| Vec::new()).is_none(), "byte {at}");
         }
     }
 

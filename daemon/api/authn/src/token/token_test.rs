@@ -30,7 +30,7 @@ fn grant<'a>(cluster: &'a ClusterId, audiences: &[&str]) -> Grant<'a> {
 }
 
 fn verify(issuer: &Issuer, token: &str, at_s: u64) -> Result<String, TokenError> {
-    issuer.verify(token, &[NAME.to_owned()], at_s * 1_000, &|_| None).map(|bearer| bearer.user().name)
+    issuer.verify(token, &[NAME.to_owned()], at_s * 1_000, &|_| Vec::new()).map(|bearer| bearer.user().name)
 }
 
 fn json_of(token: &str, part: usize) -> Value {
@@ -77,7 +77,7 @@ fn a_token_says_what_upstreams_and_kcps_say() {
         })
     );
     assert!(issuer.is_named_by(&token));
-    let bearer = issuer.verify(&token, &[NAME.to_owned()], NOW_S * 1_000, &|_| None).unwrap();
+    let bearer = issuer.verify(&token, &[NAME.to_owned()], NOW_S * 1_000, &|_| Vec::new()).unwrap();
     let user = bearer.user();
     assert_eq!((user.name.as_str(), user.uid.as_str()), ("system:serviceaccount:n:builder", "u1"));
     assert_eq!(user.groups, ["system:serviceaccounts", "system:serviceaccounts:n", "system:authenticated"]);
@@ -119,7 +119,7 @@ fn a_token_is_for_its_audiences() {
         r#"token audiences ["vault", "other"] is invalid for the target audiences ["https://hanse.test"]"#
     );
     let desired = ["other".to_owned(), NAME.to_owned()];
-    assert_eq!(issuer.verify(&token, &desired, NOW_S * 1_000, &|_| None).unwrap().audiences, ["other"]);
+    assert_eq!(issuer.verify(&token, &desired, NOW_S * 1_000, &|_| Vec::new()).unwrap().audiences, ["other"]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, S
 use hanse_api_http::request::{ClusterText, Request, RequestKind, Target};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::MARKED_INACTIVE;
-use hanse_api_publication::copy;
+use hanse_api_publication::copy::Origin;
 use hanse_api_publication::excerpt::SERVICE_ACCOUNTS;
 
 /// The user of a request with a token. As in kcp, a request at the host addresses the token's own logical cluster.
@@ -48,7 +48,7 @@ pub(crate) async fn user(
         confirm(home, bearer, services.clock.wall_ms()).await?.or_else(refused)?;
     } else if is_published(services, bearer, request, &origin) {
         // Only a rejection by the home overrides a lagging copy.
-        if services.policies.must_ask_home(&home.read_local(), &origin.group)
+        if services.policies.must_ask_about(&home.read_local(), &origin.group, &origin.cluster)
             && let Err(ApiError::Unauthorized) = Box::pin(vouched(services, &origin, credentials)).await
         {
             return Err(ApiError::Unauthorized);
@@ -85,7 +85,7 @@ fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin:
     let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
     let state = services.federation.local().read_local();
     let account =
-        copy::key(&origin.group, SERVICE_ACCOUNTS, &origin.cluster, &name).and_then(|key| state.get(&key)?.uid());
+        Origin::of(&state, &origin.cluster).key(SERVICE_ACCOUNTS, &name).and_then(|key| state.get(&key)?.uid());
     account.as_deref() == Some(uid) && services.policies.expect_usable(&state, &origin.group, &origin.cluster).is_ok()
 }
 
