@@ -17,6 +17,7 @@ mod api;
 mod backup;
 mod client;
 mod completion;
+mod distrust;
 mod explain;
 mod grant;
 mod kube;

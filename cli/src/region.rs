@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
+use crate::distrust;
 use crate::table::render;
 use crate::takeover;
 
@@ -30,6 +31,18 @@ pub(crate) enum Verb {
         /// The region, where daemons of several answer in the data directory
         #[arg(long)]
         region: Option<String>,
+    },
+    /// Refuse the tokens and certificates that a region has signed for workspaces that have left it
+    ///
+    /// Until then they go on working, even after the region's removal. Type it after a compromise of the region, at a
+    /// daemon of the region that holds `root`. It cannot be undone, and can be repeated.
+    #[command(after_help = "Examples:
+  hanse region distrust ap
+
+docs/operate/authentication.md tells the rest.")]
+    Distrust {
+        /// The former home
+        name: String,
     },
     /// Make a standby its region, when the site of the voters is lost
     ///
@@ -139,6 +152,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
                 None => format!("region {region} prefers no site\n"),
             })
         }
+        Some(Verb::Distrust { name }) => distrust::run(&founders(client)?, name, as_json),
         Some(Verb::Takeover { name, yes }) => takeover::run(client, name.as_deref(), *yes, as_json),
         Some(Verb::Remove { name, force, only_here, region }) => {
             // `--only-here` goes to a daemon of the affected region, not to one of the founding region.

@@ -446,6 +446,10 @@ impl Overview {
             }
             Request::Takeover { region, confirm } => return self.take_over(&region, confirm).await,
             Request::Lineage {} => Ok(self.lineage()),
+            Request::Distrust { name } => {
+                let api = self.sources.get().and_then(|sources| sources.api.get()?.upgrade());
+                return api.ok_or("the daemon is still starting: try again")?.distrust(&name).await;
+            }
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
                 let status = self.own_status().await;

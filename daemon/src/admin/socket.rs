@@ -119,6 +119,11 @@ pub(crate) enum Request {
         #[serde(default)]
         force: Force,
     },
+    /// Ends the validity of a region's keys for the workspaces that have left it.
+    Distrust {
+        /// The region.
+        name: String,
+    },
     /// Plans to make this daemon its region's only member, from the data that it has.
     Takeover {
         /// Its region.

@@ -140,6 +140,7 @@ impl Steps<'_> {
                 Err(malformed("an adoption stands alone in its transaction"))
             }
             Operation::Handover(_) => Err(malformed("a step of a move stands alone in its transaction")),
+            Operation::Distrust { id, group } => self.distrust(&id, &group),
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
             Operation::Membership(change) => self.change_membership(change),

@@ -46,6 +46,7 @@ impl Txn {
             | Operation::Adopt(_)
             | Operation::AcceptAdoption(_)
             | Operation::Unstage { .. }
+            | Operation::Distrust { .. }
             | Operation::Describe(_)
             | Operation::FoundRoot(_) => false,
         })

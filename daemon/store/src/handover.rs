@@ -12,6 +12,7 @@
 //!
 //! Reading order: [`crate::transit`], this file, `parcel`, `recovery`, [`revival`].
 
+mod distrust;
 mod parcel;
 mod recovery;
 pub mod revival;

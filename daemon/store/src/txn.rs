@@ -75,7 +75,7 @@ impl Txn {
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
-            Operation::Handover(_) | Operation::Revival(_) => format::WITH_MOVES,
+            Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
             _ => format::FIRST,
         };
         self.operations.iter().map(of).max().unwrap_or(format::FIRST)
@@ -243,6 +243,14 @@ pub enum Operation {
     Handover(Handover),
     /// Restores workspaces under their own ids, or lets another group do so. Since [`format::WITH_MOVES`].
     Revival(Revival),
+    /// Strikes a former home from a workspace's row, so that its keys no longer count for the workspace. No effect if
+    /// the workspace is not at home here. Since [`format::WITH_MOVES`].
+    Distrust {
+        /// The workspace.
+        id: ClusterId,
+        /// The former home.
+        group: GroupId,
+    },
 }
 
 /// A workspace to create.

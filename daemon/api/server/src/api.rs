@@ -66,7 +66,7 @@ pub(super) struct ReservedConnection;
 
 /// The API server of one daemon.
 pub struct Api {
-    services: Arc<Services>,
+    pub(crate) services: Arc<Services>,
     admission: Admission,
     domain: Option<String>,
     /// Becomes true once, when the server stops. Connections then close too.

@@ -1,13 +1,15 @@
 //! Internal requests between daemons. They have no user, and the listener serves none of them.
 
 use hanse_base::id::GroupId;
+use serde_json::Value;
 
+use crate::api::Api;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_mount::presence;
 use hanse_api_publication::{message, source};
-use hanse_api_workspace::{adoption, handover, merge, whereabouts};
+use hanse_api_workspace::{adoption, distrust, handover, merge, whereabouts};
 
 /// Serves an internal request from a daemon of `from`. Returns `None` for a forwarded client request.
 pub(super) async fn respond(
@@ -23,8 +25,19 @@ pub(super) async fn respond(
         handover::TARGET => Box::pin(handover::respond(services, from, body)).await,
         handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
         whereabouts::TARGET => Box::pin(whereabouts::respond(home, body)).await,
+        distrust::TARGET => Box::pin(distrust::respond(services, from, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         _ => return None,
     })
+}
+
+impl Api {
+    /// Lets every region strike a former home from its workspaces, and returns the result of each.
+    ///
+    /// # Errors
+    /// The federation has never had such a region.
+    pub async fn distrust(&self, region: &str) -> Result<Value, String> {
+        Box::pin(distrust::everywhere(&self.services, region)).await
+    }
 }

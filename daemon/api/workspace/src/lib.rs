@@ -32,6 +32,7 @@
 
 pub mod adoption;
 pub mod content;
+pub mod distrust;
 pub mod handover;
 pub mod restore;
 pub mod survival;
