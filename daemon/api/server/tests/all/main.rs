@@ -28,6 +28,7 @@ mod orphans;
 mod patches;
 mod policies;
 mod publications;
+mod publications_in_moves;
 mod quotas;
 mod region_keys;
 mod regions;
