@@ -15,6 +15,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
 
+use crate::arrival::is_away;
 use crate::object::parse;
 use crate::task::{Now, Step, Task};
 
@@ -24,6 +25,8 @@ pub(crate) const EVENT_KEPT_MS: u64 = 3_600_000;
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum interval between two scans while there are events: a new event may carry an old timestamp.
 const LOOK_INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// An event that is due while its logical cluster is in transit is examined again after this time.
+const AWAY_POSTPONED_MS: u64 = 600_000;
 /// Maximum number of events that one step compares before it yields to other items.
 const SLICE_EVENTS_MAX: usize = 10_000;
 
@@ -85,17 +88,21 @@ impl Expiry {
     /// loses nothing.
     fn reap(&mut self, state: &State, task: &Task, now: Now) -> Step {
         let mut batch = task.batch();
-        let mut gone = Vec::new();
+        let (mut gone, mut away) = (Vec::new(), Vec::new());
         for (deadline, key) in &self.deadlines {
             if *deadline > now.wall_ms || batch.is_full() {
                 break;
             }
             match state.get(key) {
+                Some(_) if is_away(state, &key.cluster()) => away.push(key.clone()),
                 // The event changed after it was parsed: the next scan handles it.
                 Some(event) if event.revision() > self.parsed => {}
                 Some(event) => batch.delete(key, event),
                 None => gone.push(key.clone()),
             }
+        }
+        for key in away {
+            self.set(key, now.wall_ms.saturating_add(AWAY_POSTPONED_MS));
         }
         for key in gone {
             if let Some(deadline) = self.by_key.remove(&key) {

@@ -7,6 +7,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::owned::Dependent;
 use hanse_store::state::State;
 
+use crate::arrival::is_away;
 use crate::batch::Batch;
 use crate::cluster_path;
 use crate::collector::{Collection, Verdict};
@@ -108,19 +109,13 @@ impl InitialScan {
     /// Examines the next objects with owners. Returns whether they were the last.
     fn owned(&mut self, state: &State, triggers: &mut Triggers, found: &mut Vec<Item>, now: Now) -> bool {
         let after = self.after_dependent.clone();
-        for (number, dependent) in state.owned(after.as_ref()).enumerate() {
+        for (number, entry) in state.owned(after.as_ref()).enumerate() {
             if number == SLICE_ENTRIES_MAX {
                 return false;
             }
-            self.after_dependent = Some(dependent.clone());
-            let key = dependent.key();
-            let crds = &mut triggers.crds;
-            let mut bench = Collection { state, crds, batch: Batch::new(1), wall_ms: now.wall_ms };
-            let verdict = bench.judge(key, None);
-            if !bench.batch.is_empty() {
-                found.push(Item::Dependent(key.clone()));
-            } else if verdict == Verdict::Unresolved {
-                triggers.unresolved(key);
+            self.after_dependent = Some(entry.clone());
+            if !is_away(state, &entry.key().cluster()) {
+                found.extend(dependent(state, entry.key(), triggers, now));
             }
         }
         true
@@ -135,8 +130,24 @@ impl InitialScan {
                 return false;
             }
             self.after = Some(key.clone());
-            look(key);
+            if !is_away(state, &key.cluster()) {
+                look(key);
+            }
         }
         true
     }
+}
+
+/// The item of an object with owners, if the collector would change it.
+pub(crate) fn dependent(state: &State, key: &Key, triggers: &mut Triggers, now: Now) -> Option<Item> {
+    let crds = &mut triggers.crds;
+    let mut bench = Collection { state, crds, batch: Batch::new(1), wall_ms: now.wall_ms };
+    let verdict = bench.judge(key, None);
+    if !bench.batch.is_empty() {
+        return Some(Item::Dependent(key.clone()));
+    }
+    if verdict == Verdict::Unresolved {
+        triggers.unresolved(key);
+    }
+    None
 }

@@ -25,8 +25,8 @@
 //! The work queue ([`work_queue`]) is pure: the same states and times give the same transactions. [`run`] does the I/O
 //! of one step.
 //!
-//! Reading order: [`run`], [`work_queue`], [`task`], `triggers`, `initial_scan`, `sweep`, `namespace`, `workspace`,
-//! `collector`, then the others.
+//! Reading order: [`run`], [`work_queue`], [`task`], `triggers`, `initial_scan`, `arrival`, `sweep`, `namespace`,
+//! `workspace`, `collector`, then the others.
 
 pub mod controller_metrics;
 pub mod run;
@@ -38,6 +38,7 @@ pub mod work_queue;
 mod namespace;
 mod workspace;
 
+mod arrival;
 mod initial_scan;
 mod triggers;
 

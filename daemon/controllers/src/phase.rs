@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 use hanse_store::txn::Operation;
 use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
@@ -13,7 +13,9 @@ const LISTS: [&str; 2] = ["initializers", "terminators"];
 
 /// The operation that makes the row mirror the LogicalCluster, or `None` if it already does.
 pub(crate) fn mirrored(state: &State, id: &ClusterId, description: &Value, wall_ms: u64) -> Option<Operation> {
-    let (row, status) = (&state.tree().get(id)?.row, &description["status"]);
+    // `root` has a row once it has moved, but no Workspace.
+    let node = state.tree().get(id).filter(|_| id.as_str() != ROOT)?;
+    let (row, status) = (&node.row, &description["status"]);
     let phase = status["phase"].as_str()?;
     // Most workspaces have no initializers or terminators. For them the row need not be parsed.
     let is_plain = phase == "Ready" && LISTS.iter().all(|list| description["spec"][list].is_null());

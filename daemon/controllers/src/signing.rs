@@ -13,6 +13,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 use x509_parser::pem::parse_x509_pem;
 
+use crate::arrival::is_away;
 use crate::object::parse;
 use crate::task::{Now, Step, Task};
 
@@ -48,7 +49,7 @@ impl SigningScan {
                 ended = false;
                 break;
             }
-            if is_over(&parse(&object.bytes()), now.wall_ms) {
+            if !is_away(state, &key.cluster()) && is_over(&parse(&object.bytes()), now.wall_ms) {
                 batch.delete(key, object);
             }
             self.after = Some(key.clone());

@@ -31,6 +31,8 @@ pub enum Item {
     Expiry,
     /// The initial scan of a term, for all work other than terminating namespaces and logical clusters.
     InitialScan,
+    /// The pass over a logical cluster that has arrived from another group.
+    Arrival(ClusterId),
     /// The dependents of an owner that is gone.
     Abandoned {
         /// The logical cluster.
@@ -67,6 +69,28 @@ pub enum Item {
     Signing,
     /// Staged objects of abandoned workspace restores.
     Staged,
+}
+
+impl Item {
+    /// The logical cluster that the item works on; `None` for an item of the whole group.
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        match self {
+            Self::CascadingDeletion | Self::Expiry | Self::InitialScan | Self::Signing | Self::Staged => None,
+            Self::Cluster(id)
+            | Self::Arrival(id)
+            | Self::Abandoned { cluster: id, .. }
+            | Self::Quotas(id, _)
+            | Self::ClusterPath(id)
+            | Self::Roles(id) => Some(id.clone()),
+            Self::Namespace(key)
+            | Self::Dependent(key)
+            | Self::Waiting { key, .. }
+            | Self::Crd(key)
+            | Self::CrdNaming(key)
+            | Self::NamespaceDefaults(key)
+            | Self::Certificate(key) => Some(key.cluster()),
+        }
+    }
 }
 
 /// The result of one step: the item's next need.
@@ -122,7 +146,7 @@ impl Task {
     }
 }
 
-/// The position of a walk through the dependents of an owner.
+/// The position of a walk through the dependents of an owner, or the objects of an arrived logical cluster.
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
     pub(crate) after: Option<Key>,

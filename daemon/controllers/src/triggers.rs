@@ -33,6 +33,8 @@ pub(crate) struct Triggers {
     ending: BTreeSet<Key>,
     /// CRDs that appear to have a naming conflict.
     refused: BTreeSet<Key>,
+    /// The number of [`Item::Arrival`]s in the work queue.
+    pub(crate) arrivals: usize,
 }
 
 impl Triggers {
@@ -141,6 +143,7 @@ impl Triggers {
                 self.waiting.insert((key.cluster(), uid.clone()), key.clone());
             }
             Item::Crd(key) => drop(self.ending.insert(key.clone())),
+            Item::Arrival(_) => self.arrivals += 1,
             _ => {}
         }
     }
@@ -150,8 +153,16 @@ impl Triggers {
         match item {
             Item::Waiting { key, uid } => drop(self.waiting.remove(&(key.cluster(), uid.clone()))),
             Item::Crd(key) => drop(self.ending.remove(key)),
+            Item::Arrival(_) => self.arrivals -= 1,
             _ => {}
         }
+    }
+
+    /// Forgets the objects of the logical clusters that are no longer at home here.
+    pub(crate) fn keep_at_home(&mut self, state: &State) {
+        self.refused.retain(|key| state.cluster(&key.cluster()).is_some());
+        self.unresolved.retain(|id, _| state.cluster(id).is_some());
+        self.unresolved_count = self.unresolved.values().map(BTreeSet::len).sum();
     }
 }
 

@@ -12,9 +12,11 @@ use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::key::Key;
 use hanse_store::state::State;
+use hanse_store::transit::Transit;
 use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_store::workspace::WORKSPACES;
 
+use crate::arrival::{self, is_away};
 use crate::batch::BATCH_OPERATIONS_MAX;
 use crate::certificate;
 use crate::collector::{self, DeletedOwner};
@@ -79,14 +81,29 @@ impl WorkQueue {
         self.tasks.len()
     }
 
-    /// Enqueues work for the events since the last call. Visits each event once, and parses objects only to check
-    /// namespace defaults and cluster paths.
+    /// Enqueues work for the events since the last call. Parses objects only to check namespace defaults and cluster
+    /// paths.
     pub fn observe(&mut self, state: &State, now: Now) {
         let mut calls = BTreeSet::new();
         let ending = state.ending_namespaces().next().is_some() || state.ending_clusters().next().is_some();
+        let transits = Transit::scope();
+        let unseen = self.seen.and_then(|seen| state.events_after(seen).ok());
+        let has_new_steps = unseen.is_none_or(|mut events| events.any(|event| transits.contains(&event.key)));
+        let has_moves = has_new_steps || state.count(&transits) > 0;
         match self.seen.map(|seen| state.events_after(seen)) {
             Some(Ok(events)) => {
                 for event in events {
+                    // A Workspace object is stored in its parent, but tells of the child.
+                    if has_moves && event.key.resource() != WORKSPACES {
+                        let id = event.key.cluster();
+                        if is_away(state, &id) {
+                            continue;
+                        }
+                        if arrival::has_arrived_since(state, &id, event.revision) {
+                            calls.insert(Item::Arrival(id));
+                            continue;
+                        }
+                    }
                     let triggered = self.triggers.items(state, event);
                     let not_own = |item: &Item| !self.is_own(event.revision, item);
                     if ending {
@@ -101,6 +118,9 @@ impl WorkQueue {
                 self.initial_scan = InitialScan::default();
                 calls.insert(Item::InitialScan);
             }
+        }
+        if has_new_steps {
+            self.drop_departed(state);
         }
         if !ending {
             // No namespace or logical cluster is being deleted any more: drop their tasks.
@@ -145,6 +165,8 @@ impl WorkQueue {
                 Item::Expiry => self.expiry.step(state, task, now),
                 Item::InitialScan if self.ready.len() > READY_MAX => Step::Later(CROWDED_PAUSE),
                 Item::InitialScan => self.initial_scan.step(state, &mut self.triggers, now),
+                Item::Arrival(_) if self.ready.len() > READY_MAX + self.triggers.arrivals => Step::Later(CROWDED_PAUSE),
+                Item::Arrival(id) => arrival::step(state, id, &mut self.triggers, task, now),
                 Item::Crd(key) => crd::step(state, key, task, now),
                 Item::CrdNaming(key) => crd_naming::step(state, key, task, now),
                 Item::Quotas(cluster, namespace) => quota::step(state, (cluster, namespace), task, now),
@@ -171,7 +193,7 @@ impl WorkQueue {
             };
             if let Step::Found(items) = step {
                 items.into_iter().for_each(|found| self.call(state, found, now));
-                // Pause the initial scan, so that other items and other async tasks can run.
+                // Pause the scan, so that other items and other async tasks can run.
                 self.ready.insert((now.monotonic + SCAN_PAUSE, item));
                 continue;
             }
@@ -222,8 +244,24 @@ impl WorkQueue {
         self.own.iter().any(|(first, last, own)| (*first..=*last).contains(&revision) && own == item)
     }
 
-    /// Enqueues an item because something relevant to it has changed.
+    /// Drops the tasks of the logical clusters that have left.
+    fn drop_departed(&mut self, state: &State) {
+        let has_left = |id: ClusterId| state.cluster(&id).is_none() && !id.as_str().starts_with("system:");
+        let departed: Vec<Item> =
+            self.tasks.keys().filter(|item| item.cluster().is_some_and(has_left)).cloned().collect();
+        for item in &departed {
+            self.tasks.remove(item);
+            self.triggers.closed(item);
+        }
+        self.ready.retain(|(_, item)| self.tasks.contains_key(item));
+        self.triggers.keep_at_home(state);
+    }
+
+    /// Enqueues an item because something relevant to it has changed, unless its logical cluster is away.
     fn call(&mut self, state: &State, item: Item, now: Now) {
+        if item.cluster().is_some_and(|id| is_away(state, &id)) {
+            return;
+        }
         let Some(task) = self.tasks.get_mut(&item) else { return self.open(item, now.monotonic) };
         match task.stage {
             Stage::Resting { until } => {
@@ -332,7 +370,7 @@ fn is_empty(state: &State, item: &Item) -> bool {
 pub const PARALLEL_MAX: usize = 16;
 /// Maximum number of steps in one plan, so that planning ends even when few steps submit anything.
 const TURNS_MAX: usize = 64;
-/// The initial scan pauses while more items than this are runnable.
+/// The initial scan and the pass over an arrival pause while more items than this are runnable.
 const READY_MAX: usize = 4_096;
 /// Pause between two steps of the initial scan.
 const SCAN_PAUSE: Duration = Duration::from_millis(1);
