@@ -6,6 +6,7 @@ use hanse_schema::crd::compile::Crd;
 use hanse_schema::export::{BINDINGS, change, provider_of};
 use hanse_schema::value::text;
 use hanse_store::state::State;
+use hanse_store::transit::Phase;
 use serde_json::{Value, json};
 
 use hanse_api_context::services::Services;
@@ -21,7 +22,8 @@ const NAMED_MAX: usize = 10;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// The first objects of the export's consumers in this group that the CRD `spec` would break, each with the reason.
-/// Skips objects that were written and bound at or before revision `after`.
+/// Includes consumers on their way from or to it. Skips objects that were written and bound at or before revision
+/// `after`.
 pub(super) async fn here(
     services: &Services,
     state: &State,
@@ -37,7 +39,8 @@ pub(super) async fn here(
     for (key, object) in state.list(&all, None) {
         let cluster = key.cluster();
         let is_new = object.revision() > after || state.last_change(&cluster, BINDINGS) > after;
-        if !is_new || !binds(services, state, &cluster, &all.resource, export) {
+        let may_bind = || state.transit(&cluster).is_some_and(|transit| is_under_way(&transit.phase));
+        if !(is_new && (binds(services, state, &cluster, &all.resource, export) || may_bind())) {
             continue;
         }
         if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
@@ -99,6 +102,11 @@ pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, sto
         .bindings(state, cluster)
         .iter()
         .any(|binding| binding.export == export && binding.resources.iter().any(|own| own == storage))
+}
+
+/// Whether the group holds objects of a logical cluster that it may come to serve, and cannot see its bindings.
+pub(super) fn is_under_way(phase: &Phase) -> bool {
+    matches!(phase, Phase::Receiving { .. } | Phase::Received | Phase::Left)
 }
 
 async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Vec<String>> {

@@ -10,9 +10,10 @@ use hanse_schema::export::{self, BINDINGS};
 use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
-use hanse_store::object::Draft;
+use hanse_store::object::{Draft, Object};
 use hanse_store::state::State;
-use hanse_store::txn::Outcome;
+use hanse_store::transit::Transit;
+use hanse_store::txn::{Outcome, Precondition};
 use serde_json::{Value, json};
 
 use super::breakage;
@@ -33,6 +34,10 @@ pub(super) const SCHEMA_NAME: &str = "schema";
 pub(super) const SCHEMA_UID: &str = "uid";
 pub(super) const STORAGE_VERSIONS: &str = "versions";
 const CONVERSION_REVISION: &str = "conversion";
+/// The label with the hash of the APIConversion's rules. Its revision changes when the provider moves.
+const RULES: &str = "rules";
+/// The label of a bound CRD that a consumer has brought along. The export's own schema replaces it.
+pub(super) const BROUGHT: &str = "brought";
 /// The label with the start time of a [`switch`], in Unix milliseconds.
 const FENCE: &str = "fence";
 /// The maximum time for which a fence blocks writes.
@@ -133,7 +138,8 @@ pub(super) fn desired(state: &State, offer: &Offer, resource: &Resource<'_>) -> 
     let (uid, revision) = (schema.uid()?, conversion.map(|conversion| conversion.revision().to_string()));
     let label = |key| held.and_then(|held| held.label(key));
     // Stored objects still need the rules of a deleted APIConversion.
-    if label(SCHEMA_UID) == Some(&uid) && (revision.is_none() || label(CONVERSION_REVISION) == revision.as_deref()) {
+    let has_rules = || held.zip(conversion).is_none_or(|(held, conversion)| has_rules_of(held, conversion));
+    if label(SCHEMA_UID) == Some(&uid) && label(BROUGHT).is_none() && has_rules() {
         return None;
     }
     let conversion = conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default();
@@ -143,9 +149,24 @@ pub(super) fn desired(state: &State, offer: &Offer, resource: &Resource<'_>) -> 
         .iter()
         .filter(|version| version["storage"] == true || before.contains(text(&version["name"])));
     let versions = stored.map(|version| text(&version["name"])).collect::<Vec<_>>().join(",");
-    let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
+    let labels = json!({CONVERSION_REVISION: revision.unwrap_or_default(), RULES: rules(&spec), SCHEMA_NAME: resource.schema, SCHEMA_UID: uid, STORAGE_VERSIONS: versions});
+    Some(established(&labels, &spec))
+}
+
+/// A bound CRD, as it is stored.
+pub(super) fn established(labels: &Value, spec: &Value) -> Value {
     let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
-    Some(json!({"metadata": {"labels": labels}, "spec": spec, "status": status}))
+    json!({"metadata": {"labels": labels}, "spec": spec, "status": status})
+}
+
+/// The hash of the rules in the spec of an APIConversion or of a bound CRD.
+pub(super) fn rules(spec: &Value) -> String {
+    hashed(&spec["conversions"].to_string())
+}
+
+fn has_rules_of(held: &Object, conversion: &Object) -> bool {
+    held.label(CONVERSION_REVISION) == Some(conversion.revision().to_string().as_str())
+        || parsed(&conversion.bytes()).is_ok_and(|own| held.label(RULES) == Some(rules(&own["spec"]).as_str()))
 }
 
 /// Whether this group serves a resource with a different schema or APIConversion than the export's. Cheap enough to
@@ -156,7 +177,7 @@ pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -
     let Some(schema) = get(SCHEMAS) else { return held.label(SCHEMA_NAME) != Some(resource.schema) };
     held.label(SCHEMA_NAME) != Some(resource.schema)
         || schema.revision() > held.revision() && schema.uid().as_deref() != held.label(SCHEMA_UID)
-        || get(CONVERSIONS).is_some_and(|own| held.label(CONVERSION_REVISION) != Some(&own.revision().to_string()))
+        || get(CONVERSIONS).is_some_and(|own| !has_rules_of(held, own))
 }
 
 /// The first problem with an export's schemas that this group knows of. `old` is the stored export: a schema that it
@@ -192,12 +213,15 @@ pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Valu
     Some(spec)
 }
 
-/// Deletes a bound CRD that its export no longer offers, unless a binding refers to it. Returns whether no work
-/// remains.
+/// Deletes a bound CRD that its export no longer offers, unless a binding refers to it, or may do so after a move.
+/// Returns whether no work remains.
 pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Result<bool, ApiError> {
     let is_offered = |offer: Offer| offer.resources().any(|resource| resource.key == *key);
     if state.get(key).is_none() || Offer::named(services, state, key.name()).is_some_and(is_offered) {
         return Ok(true);
+    }
+    if state.transits().iter().any(|(_, transit)| breakage::is_under_way(&transit.phase)) {
+        return Ok(false);
     }
     let (all, label) = (scope(BINDINGS, None), hashed(key.name()));
     let mut of_export = state.list(&all, None).filter(|(_, binding)| binding.label(EXPORT_LABEL) == Some(&label));
@@ -207,10 +231,14 @@ pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Re
     let cluster = key.cluster();
     let mut changes = Changes::new(services, state, &cluster);
     changes.delete(key);
+    let (transits, since) = (Transit::scope(), state.revision());
+    if let Some(cluster) = transits.cluster {
+        changes.txn.preconditions.push(Precondition::ResourceUnchanged { cluster, resource: transits.resource, since });
+    }
     Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
 }
 
-async fn store(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
+pub(super) async fn store(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
     let cluster = key.cluster();
     let mut changes = Changes::new(services, state, &cluster);
     changes.put_draft(key.clone(), Draft::of(crd).unwrap_or_default());

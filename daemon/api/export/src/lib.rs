@@ -18,8 +18,8 @@
 //!
 //! This crate must not know the verbs or routing: they call it.
 //!
-//! Reading order: `changes`, `offer`, `crd` with `breakage`, `claims`, `binding`, `identity`, `endpoints`,
-//! `write`, [`reconciler`].
+//! Reading order: `changes`, `offer`, `crd` with `breakage` and `transfer`, `claims`, `binding`, `identity`,
+//! `endpoints`, `write`, [`reconciler`].
 
 mod changes;
 pub mod system;
@@ -28,6 +28,7 @@ pub mod offer;
 
 pub mod breakage;
 pub mod crd;
+pub mod transfer;
 
 pub mod claims;
 

@@ -19,7 +19,9 @@ use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
+use hanse_store::record;
 use hanse_store::state::State;
+use hanse_store::transit::Transit;
 use hanse_store::txn::{Outcome, Refusal, Txn};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -55,6 +57,9 @@ pub struct ExportReconciler {
     regions: Vec<(Value, String)>,
     /// Logical clusters of any region whose exports or schemas have changed.
     providers: BTreeSet<ClusterId>,
+    /// Exports, schemas and conversions that are stored but not in use, such as those from a provider's next home. No
+    /// event of theirs tells when they come into use.
+    unused: BTreeSet<Key>,
     /// Providers with a schema that would break objects, and the time of the next check.
     held_back: BTreeMap<ClusterId, Instant>,
     /// Exports whose bindings and slices need reconciling.
@@ -78,6 +83,7 @@ impl ExportReconciler {
             seen: None,
             regions: Vec::new(),
             providers: BTreeSet::new(),
+            unused: BTreeSet::new(),
             held_back: BTreeMap::new(),
             exports: BTreeSet::new(),
             unoffered: (BTreeSet::new(), false),
@@ -142,8 +148,10 @@ impl ExportReconciler {
         let state = self.services.federation.local().read_local();
         let seen = self.seen.unwrap_or_default();
         let copies = copy::stored_as(EXPORTS);
-        let scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
+        let mut scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
         if scopes.iter().all(|scope| state.count(scope) == 0) {
+            // The end of a move can free a bound CRD.
+            scopes.extend((!self.unoffered.0.is_empty()).then(Transit::scope));
             wake::Changes::In(scopes, seen)
         } else {
             wake::Changes::Any(seen)
@@ -162,6 +170,9 @@ impl ExportReconciler {
                             .list(&scope(resource, None), None)
                             .filter_map(|(key, _)| ClusterId::new(copy::original(key).1).ok()),
                     );
+                    let all = scope(resource, None);
+                    self.unused
+                        .extend(state.list(&all, None).map(|(key, _)| key).filter(|key| !is_used(state, key)).cloned());
                 }
                 // A binding deleted at the end of the last term may have left labels behind, and a type may have
                 // changed.
@@ -170,17 +181,33 @@ impl ExportReconciler {
                 }
             }
         }
+        for key in std::mem::take(&mut self.unused).into_iter().filter(|key| state.get(key).is_some()) {
+            if is_used(state, &key) {
+                self.enqueue_users(state, &key);
+            } else {
+                self.unused.insert(key);
+            }
+        }
+    }
+
+    /// Enqueues what depends on an export, a schema or a conversion.
+    fn enqueue_users(&mut self, state: &State, key: &Key) {
+        let (resource, origin) = copy::original(key);
+        self.providers.extend(ClusterId::new(origin));
+        if resource == EXPORTS {
+            self.exports.insert(format!("{origin}:{}", key.name()));
+        } else {
+            self.all_naming(state, origin, key.name());
+        }
     }
 
     fn enqueue_for(&mut self, state: &State, event: &Event) {
         let (key, cluster) = (&event.key, event.key.cluster());
-        let (resource, origin) = copy::original(key);
-        if matches!(resource, EXPORTS | SCHEMAS | CONVERSIONS) {
-            self.providers.extend(ClusterId::new(origin));
-        }
-        match resource {
-            EXPORTS => drop(self.exports.insert(format!("{origin}:{}", key.name()))),
-            SCHEMAS | CONVERSIONS => self.all_naming(state, origin, key.name()),
+        match copy::original(key).0 {
+            EXPORTS | SCHEMAS | CONVERSIONS => {
+                self.enqueue_users(state, key);
+                self.unused.extend((!is_used(state, key)).then(|| key.clone()));
+            }
             BOUND_CRDS => {
                 self.exports.insert(key.name().to_owned());
                 if event.kind == EventKind::Deleted {
@@ -194,11 +221,13 @@ impl ExportReconciler {
                 self.all_with(state, &[LOGICAL_CLUSTERS])
             }
             BINDINGS => self.unoffered.1 = true,
+            resource if resource.starts_with(record::PREFIX) => self.unoffered.1 = true,
             _ => {}
         }
         let is_due = match key.resource() {
             BINDINGS | EXPORTS | SCHEMAS | CONVERSIONS | SLICES | PARTITION_SETS | PARTITIONS => true,
-            LOGICAL_CLUSTERS if event.kind == EventKind::Modified => true,
+            // Also when it arrives from another group, whose reconciler may have left work.
+            LOGICAL_CLUSTERS if event.kind == EventKind::Modified || state.custody(&cluster).is_some() => true,
             "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
             CRDS if self.waiting.contains(&cluster) => true,
             _ if self.waiting.contains(&cluster) && state.cluster(&cluster).is_some_and(|own| own.deleting) => true,
@@ -300,6 +329,12 @@ impl Reconciler for ExportReconciler {
             Ok(Wake { pause, timeout, changes: Some(self.changes()), signal: None })
         })
     }
+}
+
+/// Whether the group reads a published object from this key, and not from another copy.
+fn is_used(state: &State, key: &Key) -> bool {
+    let (resource, origin) = copy::original(key);
+    ClusterId::new(origin).is_ok_and(|id| Origin::of(state, &id).key(resource, key.name()).as_ref() == Some(key))
 }
 
 /// Builds the next transaction for one logical cluster. Relabelling gets its own transaction, so that no key is written
