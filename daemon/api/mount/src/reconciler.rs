@@ -1,5 +1,8 @@
 //! Writes the status of each mounted cluster into its ClusterMount and its Workspace. The runner runs it on the group's
 //! leader. Requests do not depend on it.
+//!
+//! The parent's home writes the ClusterMount. After a move the Workspace can have another home, which then follows the
+//! published copy of the ClusterMount.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,16 +17,18 @@ use hanse_runner::wake::{Changes, Wake};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::state::State;
-use hanse_store::txn::{Operation, Precondition, Txn};
+use hanse_store::transit::Transit;
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_store::workspace::PHASE_LABEL;
 use hanse_tunnel::message::TEXT_CHARS_MAX;
 use serde_json::{Value, json};
 
-use super::object::{Agent, Mount, reference, time, unix_ms};
+use super::object::{self, Agent, Mount, reference, time, unix_ms};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
 use hanse_api_http::federation::Federation;
 use hanse_api_kinds::stored_object::{draft, parsed, set_label};
+use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{MOUNTS, scope};
 
 /// The least time between two steps, and the polling interval for agents that are not connected to this daemon.
@@ -65,17 +70,21 @@ impl MountReconciler {
         let state = home.read_local();
         let seen = state.revision();
         let mounts = scope(MOUNTS, None);
-        if state.count(&mounts) == 0 {
-            self.failing.clear();
-            return Ok(Wake { pause: INTERVAL, changes: Some(Changes::In(vec![mounts], seen)), ..Wake::default() });
-        }
+        let has_mounts = state.list(&mounts, None).any(|(key, _)| state.cluster(&key.cluster()).is_some());
         let tunnel_changed = self.tunnels.changed();
-        let Plan { txns, polls } = self.plan(&state).await;
+        let Plan { mut txns, polls } = self.plan(&state).await;
+        txns.extend(rows_apart(&state, self.clock.wall_ms()));
         drop(state);
-        // A refusal needs no retry: the commit that broke the precondition wakes the next step.
         let outcomes: Vec<_> =
             stream::iter(txns).map(|txn| home.submit(txn)).buffer_unordered(AT_ONCE_MAX).collect().await;
+        let is_refused = outcomes.iter().any(|outcome| matches!(outcome, Ok(Outcome::Refused(_))));
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))?;
+        if !has_mounts {
+            let scopes = vec![mounts, scope(&copy::stored_as(MOUNTS), None), Transit::scope()];
+            let (timeout, changes) = (is_refused.then_some(INTERVAL), Some(Changes::In(scopes, seen)));
+            return Ok(Wake { pause: INTERVAL, timeout, changes, signal: None });
+        }
+        // A refusal needs no retry: the commit that broke the precondition wakes the next step.
         // Half the interval, so that `lastContact` is never older than one and a half.
         let timeout = if polls { INTERVAL } else { Duration::from_millis(CONTACT_INTERVAL_MS / 2) };
         Ok(Wake {
@@ -90,6 +99,9 @@ impl MountReconciler {
     async fn plan(&mut self, state: &State) -> Plan {
         let mut by_agent = BTreeMap::<_, Vec<_>>::new();
         for (key, stored) in state.list(&scope(MOUNTS, None), None) {
+            if state.cluster(&key.cluster()).is_none() {
+                continue;
+            }
             let Ok(mount) = parsed(&stored.bytes()) else { continue };
             let agent = (key.cluster(), text(&mount["spec"]["agent"]).to_owned());
             by_agent.entry(agent).or_default().push((key.clone(), stored.revision(), mount));
@@ -129,6 +141,23 @@ impl Reconciler for MountReconciler {
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(self.step())
     }
+}
+
+/// Updates the mounted Workspaces at home here whose parent is not, from the status of their ClusterMounts.
+fn rows_apart(state: &State, time_ms: u64) -> Vec<Txn> {
+    let copies = scope(&copy::stored_as(MOUNTS), None);
+    let original = |key: &Key| {
+        let parent = ClusterId::new(copy::original(key).1).ok().filter(|parent| state.cluster(parent).is_none())?;
+        Key::new(MOUNTS, &parent, "", key.name()).ok()
+    };
+    let keys: BTreeSet<Key> = state.list(&copies, None).filter_map(|(key, _)| original(key)).collect();
+    let update = |key: &Key| {
+        let mount = object::get(state, MOUNTS, &key.cluster(), key.name())?;
+        let id = ClusterId::new(text(&mount["spec"]["cluster"])).ok()?;
+        let status = mount.get("status").filter(|status| status["phase"].is_string())?;
+        Some(Txn { time_ms, preconditions: Vec::new(), operations: vec![row(state, key, &id, status, time_ms)?] })
+    };
+    keys.iter().filter_map(update).collect()
 }
 
 /// Whether the workspace that a mount names refers back to it. Otherwise the mount neither reveals nor changes that

@@ -115,7 +115,7 @@ fn steps(state: &State, agent: &Agent, name: &str, id: ClusterId) -> Result<Vec<
             ));
         }
         if ClusterId::new(text(&mount["spec"]["cluster"]))
-            .is_ok_and(|named| object::Mount::of(state, &named).is_ok() && state.cluster(&named).is_some())
+            .is_ok_and(|named| object::Mount::of(state, &named).is_ok() && state.home_of(&named).is_some())
         {
             return Ok(steps);
         }
