@@ -28,6 +28,7 @@ pub(super) async fn respond(
         distrust::TARGET => Box::pin(distrust::respond(services, from, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
+        handover::needs::TARGET => Box::pin(handover::needs::respond(services, from, body)).await,
         _ => return None,
     })
 }

@@ -5,6 +5,7 @@
 
 pub mod migration;
 mod order;
+pub mod needs;
 mod pages;
 pub mod profile;
 pub mod request;
@@ -26,7 +27,7 @@ use hanse_store::handover::{Handover, Step};
 use hanse_store::home::{Home, HomeError};
 use hanse_store::state::State;
 use hanse_store::transit::{Phase, Transit};
-use hanse_store::txn::{Outcome, Refusal};
+use hanse_store::txn::{Outcome, Precondition, Refusal, Txn};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::JoinSet;
@@ -265,11 +266,17 @@ impl Move<'_> {
     }
 
     async fn submit(&self, step: Step) -> Result<(), Halt> {
+        self.submit_if(step, Vec::new()).await
+    }
+
+    async fn submit_if(&self, step: Step, preconditions: Vec<Precondition>) -> Result<(), Halt> {
         let Transit { epoch, peer, .. } = self.transit.clone();
         let handover = Handover { id: self.id.clone(), epoch, peer, step };
-        match self.home().submit(handover.txn(self.services.clock.wall_ms())).await? {
+        match self.home().submit(Txn { preconditions, ..handover.txn(self.services.clock.wall_ms()) }).await? {
             Outcome::Done { .. } => Ok(()),
-            Outcome::Refused(refusal @ Refusal::Changed { .. }) => Err(Halt::Wait(refusal.to_string())),
+            Outcome::Refused(refusal @ (Refusal::Changed { .. } | Refusal::NotEmpty { .. })) => {
+                Err(Halt::Wait(refusal.to_string()))
+            }
             Outcome::Refused(refusal) => Err(Halt::Refused(refusal.to_string())),
         }
     }

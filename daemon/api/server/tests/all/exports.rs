@@ -10,6 +10,7 @@ mod isolation;
 mod moving_consumer;
 mod provider;
 mod references;
+mod relocation;
 
 use hanse_schema::export::condition;
 use serde_json::{Value, json};

@@ -32,6 +32,7 @@ mod publications_in_moves;
 mod quotas;
 mod region_keys;
 mod regions;
+mod relocation;
 mod serve;
 mod shards;
 mod tenants;

@@ -43,6 +43,8 @@ impl Move<'_> {
             // This region was restored from a backup that was taken during the move.
             return self.submit(Step::Leave).await;
         };
+        // Before the copy too, so that a wait for them is not taken for progress.
+        Box::pin(self.expect_needs_met()).await?;
         for _ in 0..ROUNDS_MAX {
             if self.round(&mut copy, false).await? < PAGE_BYTES {
                 break;
@@ -63,9 +65,10 @@ impl Move<'_> {
             self.send(&mut copy, Arc::new(left), true).await?;
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+        let same_bindings = Box::pin(self.expect_needs_met()).await?;
         // The pause would last for as long as a standby is away. And a takeover must find the offer.
         self.settled().await?;
-        self.submit(Step::Leave).await?;
+        self.submit_if(Step::Leave, vec![same_bindings]).await?;
         self.round(&mut copy, true).await.map(drop)
     }
 
