@@ -43,6 +43,13 @@ impl State {
     /// The ignored row that takes the place of the one that counts.
     pub(crate) fn successor(&self, id: &ClusterId) -> Option<(GroupId, Row)> {
         let ((owner, epoch), heir) = (self.believed(id)?, self.tree.get(id).and_then(|node| node.row.heir()));
+        // The founder's row of `root` was ignored if it came before this group's format had moves.
+        if self.format >= format::WITH_MOVES && self.tree.get(id).is_none() && !self.counts(owner, id) {
+            let row = self.others.get(owner).and_then(|documents| documents.get(id));
+            if let Some(row) = row.filter(|_| !self.is_removed(owner)) {
+                return Some((owner.clone(), row));
+            }
+        }
         let is_vacant = self.is_removed(owner) || heir.is_some_and(|heir| self.is_removed(heir));
         let may_succeed = |group: &GroupId| (is_vacant || Some(group) == heir) && !self.is_removed(group);
         let groups = self.others.iter().filter(|(group, _)| may_succeed(group) && !self.counts(group, id));

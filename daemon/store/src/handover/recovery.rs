@@ -21,7 +21,7 @@ impl Steps<'_> {
         };
         if self.state.cluster(id).is_some() {
             self.keep_at_home(row, epoch)?;
-        } else if row.epoch > epoch {
+        } else if row.epoch > epoch || (owner == group && self.state.tree.get(id).is_none()) {
             self.keep_arrival(row, restored_ms)?;
         } else if owner == group && row.epoch == epoch && row.deleted && row.heir().is_some() {
             // The heir of the tombstone may have restored the workspace.
