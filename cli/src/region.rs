@@ -62,12 +62,12 @@ docs/operate/disaster.md tells the rest.")]
     },
     /// Remove a region from the federation for ever, with its name
     ///
-    /// Only the founding region can remove one for all. It refuses while workspaces are at home in the region.
+    /// Only the region that holds `root` can remove one for all. It refuses while workspaces are at home in the region.
     #[command(after_help = "Examples:
   hanse region remove ap
   hanse region remove ap --force     a region that is lost, with its workspaces
 
-When the founding region is lost for good, at a daemon of each region that is left:
+When the region of `root` is lost for good, at a daemon of each region that is left:
   hanse region remove ap --only-here")]
     Remove {
         /// The region
@@ -155,7 +155,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
         Some(Verb::Distrust { name }) => distrust::run(&founders(client)?, name, as_json),
         Some(Verb::Takeover { name, yes }) => takeover::run(client, name.as_deref(), *yes, as_json),
         Some(Verb::Remove { name, force, only_here, region }) => {
-            // `--only-here` goes to a daemon of the affected region, not to one of the founding region.
+            // `--only-here` goes to a daemon of the affected region, not to one of the region of `root`.
             let (client, force) = if *only_here {
                 (client.of_region(region.as_deref())?, json!("only-here"))
             } else {
@@ -174,7 +174,7 @@ fn removed(name: &str, answer: &Value) -> String {
         Some(only) => format!(
             "region {only} has forgotten {name}, for ever, and cannot reach the {} workspaces that are at home there any more\n\
              all other regions keep {name}, until the same is typed at a daemon of each\n\
-             its workspaces can be deleted only once the founding region removes {name}, too\n",
+             its workspaces can be deleted only once the region of `root` removes {name}, too\n",
             number("unreachable")
         ),
         None => {
@@ -188,7 +188,7 @@ fn removed(name: &str, answer: &Value) -> String {
     }
 }
 
-/// Returns the founding region, if the queried daemon knows it.
+/// Returns the region that holds `root`, if the queried daemon knows it.
 ///
 /// # Errors
 /// A [`ClientError`]: no daemon responds, the daemon refuses, or the response cannot be parsed.
@@ -197,7 +197,7 @@ pub(crate) fn founder(client: &Client) -> Result<Option<String>, ClientError> {
     Ok(regions.regions.into_iter().find(|region| region.founder).map(|region| region.region))
 }
 
-/// Returns a client that prefers the founding region's daemons, if their sockets are in the directory.
+/// Returns a client that prefers the daemons of the region of `root`, if their sockets are in the directory.
 fn founders(client: &Client) -> Result<Client, ClientError> {
     let answer = client.ask(&json!({"request": "status"}))?;
     let regions = answer["regions"].as_array().cloned().unwrap_or_default();

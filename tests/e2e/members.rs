@@ -446,7 +446,7 @@ fn a_region_joins_the_federation_is_seen_by_all_and_leaves() -> Result<()> {
         eventually("eu hears of far", &federation.client("eu-1")?, WORKSPACES, in_ap).await?;
         refused("hanse", &federation, "region remove ap", "1 workspaces are at home in ap")?;
         let forced = "--socket us-1/admin.sock region remove ap --force";
-        refused("hanse", &federation, forced, "only the founding region eu can remove ap")?;
+        refused("hanse", &federation, forced, "only eu, which holds `root`, can remove ap")?;
         us.delete(&format!("{WORKSPACES}/far")).await?.ok()?;
         eventually("far is gone", &federation.client("eu-1")?, WORKSPACES, |list| names(list).is_empty()).await?;
         until("ap can be removed", || Ok(typed("hanse", &federation, "region remove ap")?.0))?;

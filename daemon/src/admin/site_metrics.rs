@@ -44,7 +44,7 @@ pub(crate) fn write(out: &mut Exposition, state: &State, raft: &GroupStatus, for
         Survival::Region => "region",
     };
     out.sample(&SURVIVES, &[own.as_str(), survives], 1);
-    if state.region().is_some_and(|described| described.founder == *state.group()) {
+    if state.owner_of_root() == Some(state.group()) {
         out.sample(&ROOT_SITES, &[], region.sites.len() as u64);
     }
     if raft.role != Role::Leader {

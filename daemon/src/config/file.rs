@@ -34,6 +34,8 @@ pub(super) struct File {
     #[serde(default)]
     joined: bool,
     founder: Spanned<RegionName>,
+    #[serde(default)]
+    founder_removed: bool,
     #[serde(default = "default_data")]
     data: NonEmptyPath,
     #[serde(default = "default_admin_socket")]
@@ -229,7 +231,7 @@ impl File {
             );
             return Err((Some(daemon_span), why));
         }
-        if !members.iter().any(|member| member.region == *self.founder.as_ref()) {
+        if !self.founder_removed && !members.iter().any(|member| member.region == *self.founder.as_ref()) {
             let regions: BTreeSet<&str> = members.iter().map(|member| member.region.as_str()).collect();
             let regions = regions.into_iter().collect::<Vec<_>>().join(", ");
             return Err((

@@ -90,7 +90,7 @@ pub(crate) struct JoinGrant {
     pub(crate) daemon: u64,
     /// The region that it belongs to.
     pub(crate) region: RegionName,
-    /// The home region of `root`.
+    /// The region at which the joiner's group begins to look for `root`.
     pub(crate) founder: RegionName,
     /// Root of the federation, PEM.
     pub(crate) root: String,
@@ -296,10 +296,13 @@ impl JoinServer {
             peers: member.peers,
             api: member.api.clone(),
         });
+        // A new region never hears from a founder that was removed. The daemons of one region must agree.
+        let view = self.verbs.home.read_local();
+        let of_root = view.owner_of_root().filter(|_| new_region.is_some());
         Ok(JoinGrant {
             daemon: daemon.0,
             region: new_region.unwrap_or_else(|| config.region.clone()),
-            founder: config.founder.clone(),
+            founder: of_root.map_or_else(|| config.founder.clone(), crate::config::region_of),
             root: read(&config.peers.ca)?,
             keys,
             client_ca: read(&config.api.client_ca)?,

@@ -13,7 +13,7 @@ pub(crate) enum Force {
     Nothing,
     /// Removes the region even if it is the home of workspaces, which are lost.
     Workspaces,
-    /// Also allows removing the founding region. Only the region of the daemon that receives the request forgets the
+    /// Also allows removing a region that `root` has left unnoticed. Only the region of the daemon that receives the request forgets the
     /// other one.
     OnlyHere,
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hanse_api_http::federation::locate::root;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_raft::error::MembershipError;
@@ -20,7 +21,7 @@ use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
 use hanse_sync::stream_kind::StreamKind;
 use serde_json::{Value, json};
 
-use crate::config::{Config, group_of};
+use crate::config::{Config, group_of, region_of};
 use crate::members::order::{Force, Role};
 use crate::members::site_verbs::lowered;
 use crate::members::step::LeaderView;
@@ -267,18 +268,30 @@ impl Verbs {
     ) -> Result<Value, String> {
         let region = RegionName::new(name).map_err(|error| error.to_string())?;
         let (group, own) = (group_of(&region), &self.config.region);
-        if region == self.config.founder {
-            return Err(format!("`root` is at home in {region}, and cannot be without it"));
-        }
+        let owner_of_root = |view: &State| {
+            let owner = view.owner_of_root().map_or_else(|| self.config.founder.clone(), region_of);
+            // A region that was away, or restored, may have missed that `root` has left a region that is gone now.
+            if owner == region && !(force == Force::OnlyHere && view.has_later_root()) {
+                return Err(format!("`root` is at home in {region}, and cannot be without it"));
+            }
+            Ok(owner)
+        };
+        owner_of_root(&self.home.read_local())?;
         if region == *own {
             return Err(format!("{region} is this daemon's own region: remove it from another region"));
         }
         self.leader(statuses)?;
         let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         let living = view.tree().iter().filter(|(_, node)| node.owner == group && !node.row.deleted).count();
-        may_remove(own, &self.config.founder, &region, living, force)?;
+        let of_root = owner_of_root(&view)?;
+        may_remove(own, &of_root, &region, living, force)?;
         if force == Force::Nothing && view.membership().neighbours().contains_key(&region) {
             holds_all(&view, &region, leader_of(statuses, &region))?;
+            all_follow_root(&view, &region, statuses)?;
+        }
+        if of_root == region {
+            // Only a known region can be removed. No effect if it is known.
+            self.change(MembershipChange::SetNeighbour { region: region.clone(), roster: Roster::default() }).await?;
         }
         match self.change(MembershipChange::RemoveRegion { region: region.clone() }).await? {
             Outcome::Done { .. } if force == Force::OnlyHere => {
@@ -410,30 +423,31 @@ impl Region {
 }
 
 /// Checks that the local region may remove `region`, which is the home of `living` workspaces. Other regions accept a
-/// removal only from the founding region, so no other region can remove one for the whole federation, even by force.
+/// removal only from the owner of `root`, so no other region can remove one for the whole federation, even by force.
 ///
 /// # Errors
 /// The local region may not remove it in this way, or workspaces would be lost.
 fn may_remove(
     own: &RegionName,
-    founder: &RegionName,
+    of_root: &RegionName,
     region: &RegionName,
     living: usize,
     force: Force,
 ) -> Result<(), String> {
     match force {
-        Force::OnlyHere if own == founder => Err(format!(
-            "{own} is the founding region, and what it forgets all others forget: leave --only-here out, or ask a daemon of the \
+        Force::OnlyHere if own == of_root => Err(format!(
+            "{own} holds `root`, and what it forgets all others forget: leave --only-here out, or ask a daemon of the \
              region that is to forget {region} alone, with --socket PATH"
         )),
         Force::OnlyHere => Ok(()),
-        Force::Nothing | Force::Workspaces if own != founder => Err(format!(
-            "only the founding region {founder} can remove {region}, because the others believe nobody else: ask a daemon of \
-             {founder}, with --socket PATH; if {founder} is lost for good, --only-here makes {own} alone forget {region} and the \
+        Force::Nothing | Force::Workspaces if own != of_root => Err(format!(
+            "only {of_root}, which holds `root`, can remove {region}, because the others believe nobody else: ask a daemon of \
+             {of_root}, with --socket PATH; if {of_root} is lost for good, --only-here makes {own} alone forget {region} and the \
              {living} workspaces that are at home there, for ever"
         )),
         Force::Nothing if living > 0 => Err(format!(
-            "{living} workspaces are at home in {region}, and would be lost: delete them first; --force loses them"
+            "{living} workspaces are at home in {region}, and would be lost: move them with `hanse region drain {region}`, or \
+             delete them; --force loses them"
         )),
         Force::Nothing | Force::Workspaces => Ok(()),
     }
@@ -460,6 +474,24 @@ fn holds_all(state: &State, region: &RegionName, leader: Option<&DaemonStatus>) 
     }
     Err(format!(
         "{region} has changes of its workspaces that are not known here yet: try again in a moment; --force loses them"
+    ))
+}
+
+/// Checks that every other region has the rows of `region`, if `root` has left it: only these tell where `root` went.
+///
+/// # Errors
+/// A region lacks some, or has no leader that responds.
+fn all_follow_root(state: &State, region: &RegionName, statuses: &FederationStatus) -> Result<(), String> {
+    if !state.custody(&root()).is_some_and(|custody| custody.former.contains(&group_of(region))) {
+        return Ok(());
+    }
+    let mut others = state.membership().neighbours().keys();
+    let Some(behind) = others.find(|other| holds_all(state, region, leader_of(statuses, other)).is_err()) else {
+        return Ok(());
+    };
+    Err(format!(
+        "region {behind} may not know yet that `root` has left {region}: try again when it answers; after --force, type \
+         `hanse region remove {region} --only-here` at a daemon of {behind} when it is back"
     ))
 }
 
@@ -588,7 +620,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_founding_region_removes_another_whatever_is_forced() {
+    fn only_the_owner_of_root_removes_another_whatever_is_forced() {
         let [eu, us, ap] = ["eu", "us", "ap"].map(|name| RegionName::new(name).unwrap());
         let asked = |own: &RegionName, living, force| may_remove(own, &eu, &ap, living, force);
         assert_eq!(asked(&eu, 0, Force::Nothing), Ok(()));
@@ -596,7 +628,7 @@ mod tests {
         assert_eq!(asked(&us, 12, Force::OnlyHere), Ok(()));
         let refused = [
             (&eu, 12, Force::Nothing, "12 workspaces are at home in ap"),
-            (&eu, 0, Force::OnlyHere, "eu is the founding region"),
+            (&eu, 0, Force::OnlyHere, "eu holds `root`"),
             (&us, 0, Force::Nothing, "ask a daemon of eu"),
             (&us, 12, Force::Workspaces, "--only-here makes us alone forget ap and the 12 workspaces"),
         ];

@@ -2,7 +2,7 @@
 //!
 //! A region is authoritative only for itself: its roster is accepted only from its own daemons. Its entries for other
 //! regions are introductions, which count only for regions that the receiver does not know. The removal of a region is
-//! accepted only from the founding region. Regions that joined later record it too, so that the name is never reused. A
+//! accepted only from the owner of `root`. Regions that joined later record it too, so that the name is never reused. A
 //! region cannot claim another region's daemons as its own, nor use up the federation's limit on members.
 
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ pub(crate) fn notice(membership: &Membership, known: u64) -> Option<Notice> {
 /// The notice cannot be decoded.
 pub(crate) fn news(
     membership: &Membership,
-    (own, founder): (&RegionName, &RegionName),
+    (own, of_root): (&RegionName, &RegionName),
     from: &GroupId,
     notice: &Notice,
 ) -> Result<Vec<MembershipChange>, String> {
@@ -80,9 +80,9 @@ pub(crate) fn news(
             take(other, Roster { version: 0, ..roster }, CONTACTS_MAX);
         }
     }
-    if region == *founder {
+    if region == *of_root {
         let held = membership.removed_regions();
-        let gone = rosters.removed.into_iter().filter(|gone| !held.contains(gone) && gone != founder && gone != own);
+        let gone = rosters.removed.into_iter().filter(|gone| !held.contains(gone) && gone != of_root && gone != own);
         for region in gone.take(REMOVED_REGIONS_MAX.saturating_sub(held.len())) {
             // Only a known region can be removed, so add it first. Its empty roster gives no daemon to dial meanwhile.
             if known(&region).is_none() {
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(tell(&ap, &us), 1);
         assert_eq!(us.read_local().membership().neighbours()[&region("ap")].version, 1, "ap speaks for itself");
         assert_eq!(tell(&eu, &us), 0, "an introduction does not replace it");
-        // Only the founding region is believed when it says that another has left.
+        // Only the owner of `root` is believed when it says that another has left.
         apply(&us, vec![MembershipChange::RemoveRegion { region: region("ap") }]);
         tell(&us, &eu);
         assert!(eu.read_local().membership().neighbours().contains_key(&region("ap")));

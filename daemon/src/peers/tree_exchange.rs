@@ -243,8 +243,13 @@ impl TreePuller {
         let held = cursor_of(&view.cursor(group));
         let puller = Puller::start(stream, group.clone(), held, 0, Beat::default()).await;
         let mut puller = puller.map_err(|error| error.to_string())?;
-        let mut ahead = None;
+        // A notice is sent once. Its removals count as soon as its sender is known to own `root`.
+        let (mut ahead, mut unbelieved) = (None, None);
+        let owns_root = || self.home.read_local().owner_of_root() == Some(group);
         loop {
+            if let Some(notice) = unbelieved.take_if(|_| owns_root()) {
+                self.take_news(group, daemon, &notice).await?;
+            }
             let pulled = match ahead.take() {
                 Some(pulled) => pulled,
                 None => puller.next().await,
@@ -256,7 +261,11 @@ impl TreePuller {
                     self.merge(group, &region_of(group), daemon, changes).await?;
                     contact.heard(0);
                 }
-                Ok(Pulled::Notice(notice)) => self.take_news(group, daemon, &notice).await?,
+                Ok(Pulled::Notice(notice)) => {
+                    let is_believed = owns_root();
+                    self.take_news(group, daemon, &notice).await?;
+                    unbelieved = (!is_believed).then_some(notice);
+                }
                 Ok(Pulled::CaughtUp { heads }) => contact.heard(missing(&heads, puller.cursor())),
                 Err(error) => return Err(error.to_string()),
             }
@@ -266,7 +275,8 @@ impl TreePuller {
     /// Commits the membership changes in another region's notice.
     async fn take_news(&self, group: &GroupId, daemon: DaemonId, notice: &Notice) -> Result<(), String> {
         let view = self.home.read_local();
-        let regions = (&self.region, &self.founder);
+        let of_root = view.owner_of_root().map_or_else(|| self.founder.clone(), region_of);
+        let regions = (&self.region, &of_root);
         for change in roster_exchange::news(view.membership(), regions, group, notice)? {
             let txn = Txn {
                 time_ms: self.clock.wall_ms(),

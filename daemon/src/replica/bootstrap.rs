@@ -1,4 +1,4 @@
-//! Bootstraps a group: records its region, seeds its roster, and in the founding region creates `root`.
+//! Bootstraps a group: records its region, seeds its roster, and creates `root` unless it has ever moved.
 //!
 //! `hanse_runner` starts a new [`BootstrapReconciler`] in each term, and retries a failed step. The reconciler first
 //! runs the bootstrap, which is idempotent. For the rest of the term it maintains the system objects.
@@ -6,18 +6,20 @@
 use std::sync::Arc;
 
 use hanse_api_authn::token::Issuer;
+use hanse_api_http::federation::locate::root;
+use hanse_api_kinds::logical_cluster;
 use hanse_api_workspace::content::root_objects;
 use hanse_api_workspace::handover::profile::Settings;
 use hanse_api_workspace::system_objects::SystemObjects;
 use hanse_base::clock::Clock;
-use hanse_base::id::{ClusterId, RegionName};
+use hanse_base::id::RegionName;
 use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::Wake;
 use hanse_store::home::Home;
 use hanse_store::roster::{self, MemberRole, MembershipChange};
-use hanse_store::state::{ROOT, State};
+use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Region, Txn};
 
 use crate::config::{Config, Member, group_of};
@@ -50,7 +52,7 @@ impl Reconciler for BootstrapReconciler {
 
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(async {
-            if !self.is_established {
+            if !self.is_established || is_root_empty(&self.bootstrap.home.read_local()) {
                 self.bootstrap.establish().await?;
                 self.is_established = true;
             }
@@ -106,14 +108,18 @@ impl Bootstrap {
         if view.region() != Some(&region) {
             operations.push(Operation::Describe(region));
         }
-        let root = ClusterId::new(ROOT).expect("root is a cluster");
         // A daemon that has joined was added to an existing roster, and never seeds one.
         if view.membership().roster().is_none() && !self.config.joined {
             operations.push(Operation::Membership(self.seed()));
         }
-        if self.config.founder == self.config.region && view.cluster(&root).is_none() {
-            let objects = root_objects(&self.config.api.url, &self.root_ca, self.clock.wall_ms(), &*self.random);
-            operations.push(Operation::FoundRoot(objects));
+        let objects = || root_objects(&self.config.api.url, &self.root_ca, self.clock.wall_ms(), &*self.random);
+        // `root` has a row from its first move on.
+        let is_unfounded = view.cluster(&root()).is_none() && view.tree().get(&root()).is_none();
+        if self.config.founder == self.config.region && is_unfounded {
+            operations.push(Operation::FoundRoot(objects()));
+        } else if is_root_empty(view) {
+            let lacking = objects().into_iter().filter(|(key, _)| view.get(key).is_none());
+            operations.extend(lacking.map(|(key, draft)| Operation::Put(key, draft)));
         }
         operations
     }
@@ -131,6 +137,14 @@ impl Bootstrap {
         let neighbours = others.map(|region| (region.clone(), members_of(&region))).collect();
         MembershipChange::Seed { members: members_of(&self.config.region), neighbours }
     }
+}
+
+/// Whether `root` had moved here, and the region was restored without its objects.
+fn is_root_empty(state: &State) -> bool {
+    let root = root();
+    state.custody(&root).is_some()
+        && state.cluster(&root).is_some()
+        && logical_cluster::key(&root).is_some_and(|key| state.get(&key).is_none())
 }
 
 /// Converts the configuration's members to voters of an initial roster.

@@ -46,6 +46,8 @@ fn render(machine: &Machine, membership: &Membership<'_>) -> String {
     // Without the key, programs that do not know it can read the file.
     let site = machine.site.as_ref().map(|site| format!("\n# Where this daemon stands.\nsite = \"{site}\"\n"));
     let site = site.unwrap_or_default();
+    let is_listed = founder == region || others.iter().any(|other| other.region == **founder);
+    let removed = if is_listed { "" } else { "founder_removed = true\n" };
     let mut text = format!(
         r#"# Daemon {name}. After a change, type `hansed check` and restart it. docs/reference/configuration.md has every key.
 
@@ -55,7 +57,7 @@ region = "{region}"
 daemon = {daemon}
 joined = {joined}
 founder = "{founder}"
-{site}
+{removed}{site}
 # Every write waits for the disk of `data`.
 data = "{state}data"
 admin_socket = "{state}admin.sock"

@@ -184,7 +184,11 @@ async fn write_data(
         None => format!(
             "region {region} begins empty at revision {begun}\n\
              its workspaces come back from the other regions without their objects, with the condition ContentLost{}",
-            if *region == config.founder { "\nroot is founded again: apply its grants, types and exports" } else { "" }
+            if *region == config.founder {
+                "\nroot is founded again: apply its grants, types and exports, unless it had moved away"
+            } else {
+                ""
+            }
         ),
     })
 }

@@ -32,6 +32,14 @@ impl State {
         })
     }
 
+    /// Whether a group has a later row of `root` than the one that counts, so that it would succeed a removed owner.
+    #[must_use]
+    pub fn has_later_root(&self) -> bool {
+        let Ok(id) = ClusterId::new(ROOT) else { return false };
+        let rows = self.others.iter().filter(|(group, _)| !self.is_removed(group));
+        rows.filter_map(|(_, documents)| documents.get(&id)).any(|row| row.epoch > self.epoch(&id))
+    }
+
     /// The group whose row of an id counts, and the epoch of that row.
     pub(crate) fn believed(&self, id: &ClusterId) -> Option<(&GroupId, Epoch)> {
         match self.tree.get(id) {

@@ -19,12 +19,14 @@ impl Overview {
     pub(super) async fn federation_status(&self) -> FederationStatus {
         let directory = self.forwarding.directories().now();
         let daemons = join_all(directory.members.iter().map(|member| self.status_of(member))).await;
+        let view = self.home.read_local();
+        let of_root = view.owner_of_root().cloned().unwrap_or_else(|| group_of(&self.config.founder));
         let mut regions: Vec<RegionStatus> = directory
             .regions()
             .iter()
             .map(|region| RegionStatus {
                 group: group_of(region).to_string(),
-                founder: *region == self.config.founder,
+                founder: group_of(region) == of_root,
                 region: region.to_string(),
                 ..RegionStatus::default()
             })
@@ -38,7 +40,6 @@ impl Overview {
         for region in regions.iter_mut().filter(|region| !region.reachable) {
             region.error = Some("none of its daemons answers".to_owned());
         }
-        let view = self.home.read_local();
         for region in &mut regions {
             describe(region, &view);
         }
