@@ -9,6 +9,7 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
+use hanse_api_http::federation::locate::root;
 use hanse_api_http::request::{ADMIN_CLUSTER, ResourcePath};
 
 /// The storage resource name of Shards.
@@ -66,8 +67,7 @@ fn stored(state: &State, name: &str) -> Option<Bytes> {
 
 /// The number of workspaces whose home is this group, excluding `root`.
 pub fn used(state: &State) -> u64 {
-    let is_founder = state.region().is_some_and(|region| region.founder == *state.group());
-    (state.cluster_count() as u64).saturating_sub(is_founder.into())
+    (state.cluster_count() as u64).saturating_sub(state.cluster(&root()).is_some().into())
 }
 
 /// A region's capacity. Uses the local count for this region, and the published count for another.

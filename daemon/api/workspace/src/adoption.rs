@@ -1,6 +1,6 @@
 //! Drives the adoption of a removed region's workspaces ([`hanse_store::adoption`]), on the leader of every region.
 //!
-//! The founding region adopts the stranded rows that it has. Any other region accepts the founder's rows that came too
+//! The owner of `root`, called the founder here, adopts the stranded rows that it has. Any other region accepts the founder's rows that came too
 //! early, and offers the founder its remaining stranded rows, which the founder may never have seen. The work follows
 //! from the state alone, so it also covers a region that an earlier version has removed.
 //!
@@ -64,7 +64,7 @@ impl Adopter {
     }
 
     async fn hand_over(&self, state: &State, group: &GroupId, ids: Vec<ClusterId>) -> Result<(), ReconcileError> {
-        let Some(founder) = state.region().map(|region| &region.founder) else { return Ok(()) };
+        let Some(founder) = state.owner_of_root() else { return Ok(()) };
         let (arrived, mut ids): (Vec<_>, Vec<_>) = ids.into_iter().partition(|id| state.awaits_acceptance(id));
         for batch in arrived.chunks(ROWS_MAX) {
             self.submit(Operation::AcceptAdoption(batch.to_vec())).await?;

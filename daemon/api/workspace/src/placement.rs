@@ -34,9 +34,9 @@ pub(crate) fn place<'a>(
     };
     let matches = |view: &&RegionView| {
         let label = |key: &str| view.labels.get(key).map(String::as_str);
-        // kcp's manifests call the founding region `root`, so a selector that mentions that name sees the region under
-        // it.
-        let is_root = state.region().is_some_and(|region| region.founder == view.group)
+        // kcp's manifests call the region of `root` by that name, so a selector that mentions it sees the region
+        // under it.
+        let is_root = state.owner_of_root() == Some(&view.group)
             && selector
                 .requirements()
                 .iter()

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select;
 use hanse_base::clock::Clock;
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::net::BoxFuture;
@@ -31,7 +32,7 @@ use hanse_api_http::federation::locate::root;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::reference;
 use hanse_api_kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
-use hanse_api_kinds::stored_object::{self, annotate_cluster, set_annotation};
+use hanse_api_kinds::stored_object::{self, annotate_cluster, set_annotation, set_label};
 use hanse_api_kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
@@ -56,7 +57,7 @@ pub struct SystemObjects {
     keys: Option<watch::Receiver<String>>,
     /// The types up to this revision already list these region URLs.
     settled: (Revision, BTreeSet<String>),
-    /// The types with a path that has not resolved yet.
+    /// The types with a path that has not resolved yet, and those in transit.
     unpinned: BTreeSet<Key>,
     /// The settings that this region's Shard shows.
     settings: Option<Settings>,
@@ -118,8 +119,11 @@ impl SystemObjects {
         let (waiting, mut unpinned) = (&self.unpinned, BTreeSet::new());
         let stored =
             state.list(&of_types, None).filter(|(key, object)| object.revision() > since || waiting.contains(*key));
-        let stored =
-            stored.filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
+        let (stored, in_transit): (Vec<_>, Vec<_>) = stored.partition(|(key, _)| !is_in_transit(&state, key));
+        unpinned.extend(in_transit.into_iter().map(|(key, _)| key.clone()));
+        let stored = stored
+            .into_iter()
+            .filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
         let types = missing_types(&state, &now).chain(stored).map(|(key, mut object)| {
             workspace_type::compute_status(&mut object, &state, &key.cluster(), &urls);
             unpinned.extend((!reference::pin(&state, &mut object)).then(|| key.clone()));
@@ -176,6 +180,7 @@ impl Reconciler for SystemObjects {
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(async {
             let seen = self.home.read_local().revision();
+            let moved = root_moves(Arc::clone(&self.home));
             if !self.step().await? {
                 return Ok(Wake::after(PAUSE));
             }
@@ -185,9 +190,36 @@ impl Reconciler for SystemObjects {
                 .map(|resource| scope(resource, None))
                 .chain([Sites::scope(), profile::raisings()]);
             let changes = Changes::In(scopes.collect(), seen);
-            Ok(Wake { pause: PAUSE, timeout: None, changes: Some(changes), signal: self.keys.clone().map(rotation) })
+            let signal: BoxFuture<'static, ()> = match self.keys.clone().map(rotation) {
+                Some(rotated) => Box::pin(async move { drop(select(rotated, moved).await) }),
+                None => moved,
+            };
+            Ok(Wake { pause: PAUSE, timeout: None, changes: Some(changes), signal: Some(signal) })
         })
     }
+}
+
+/// Whether the group only holds a copy of the object, which it must not change.
+fn is_in_transit(state: &State, key: &Key) -> bool {
+    let cluster = key.cluster();
+    state.cluster(&cluster).is_none() && state.transit(&cluster).is_some()
+}
+
+/// Completes when `root` has another owner than now. No event tells that, because `root` has no Workspace.
+fn root_moves(home: Arc<dyn Home>) -> BoxFuture<'static, ()> {
+    let look = |state: &State| (state.revision(), state.owner_of_root().cloned());
+    let (mut seen, owner) = look(&home.read_local());
+    Box::pin(async move {
+        loop {
+            home.hub().reached(seen.next()).await;
+            tokio::time::sleep(PAUSE).await;
+            let (revision, now) = look(&home.read_local());
+            if now != owner {
+                return;
+            }
+            seen = revision;
+        }
+    })
 }
 
 /// Completes when the keys of service accounts change.
@@ -199,7 +231,7 @@ fn rotation(mut keys: watch::Receiver<String>) -> BoxFuture<'static, ()> {
     })
 }
 
-/// This region's Shard, a copy of each other region's, and an alias `root` of the founding region's.
+/// This region's Shard, a copy of each other region's, and an alias `root` of the Shard of the owner of `root`.
 fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
     let Some(region) = state.region() else { return Vec::new() };
     let labels = |name: &str, region: &str| json!({"name": name, "region": region});
@@ -233,8 +265,12 @@ fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
         all.extend(original.map(|original| copy_of(&original, key.name(), key.name())));
     }
     let named = |name: &str| all.iter().find(|shard| metadata::name(shard) == name);
-    let founder = region.founder.as_str();
-    let alias = named(founder).filter(|_| named(ROOT).is_none()).map(|original| copy_of(original, ROOT, founder));
+    let owner = state.owner_of_root().unwrap_or(&region.founder).as_str();
+    let alias = named(owner).filter(|_| named(ROOT).is_none()).map(|original| {
+        let mut alias = copy_of(original, ROOT, owner);
+        set_label(&mut alias, "region", owner);
+        alias
+    });
     all.into_iter().chain(alias).collect()
 }
 
