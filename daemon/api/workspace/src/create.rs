@@ -233,11 +233,13 @@ pub(super) async fn make(
     };
     let mut objects = content::first_objects(&new, &*call.services.random)?;
     objects.extend(bindings);
-    let preconditions = if view.home_of(parent) == Some(call.home.group()) {
+    let mut preconditions = if view.home_of(parent) == Some(call.home.group()) {
         vec![Precondition::ClusterLive(parent.clone())]
     } else {
         vec![]
     };
+    // A home is asked for in `root`, and only the group that serves `root` may take its id.
+    preconditions.extend(call.cluster.filter(|asked| *asked != parent).cloned().map(Precondition::ClusterHome));
     let workspace = NewWorkspace {
         id: id.clone(),
         parent: parent.clone(),

@@ -1,18 +1,20 @@
 //! Home workspaces: a `GET` of the Workspace `~` in `root` creates the user's home workspace if needed, and returns its
 //! location.
 //!
-//! The id derives from the user's name, so only one group may create it: the home of `root`. Home workspaces are
-//! children of `root:homes`, where administrators list, back up and delete them like other workspaces.
+//! The id derives from the user's name, so only one group may create it: the home of `root`. That moves it at once to
+//! the region that the user came by. Home workspaces are children of `root:homes`, where administrators list, back up and
+//! delete them like other workspaces.
 
 use bytes::Bytes;
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::metadata;
+use hanse_store::format::WITH_MOVES;
 use hanse_store::state::{ROOT, State};
 use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::create::{make, projected};
-use super::{Sender, content, merge, placement, types};
+use super::{Sender, content, handover, merge, placement, types};
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::identity::Identity;
@@ -23,7 +25,7 @@ use hanse_api_http::federation::envelope::forwarded_response;
 use hanse_api_http::federation::locate::{home_name, root, unburied};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::shard;
+use hanse_api_kinds::shard::{self, Capacity};
 use hanse_api_kinds::stored_object::{self, parsed};
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
@@ -31,6 +33,8 @@ use hanse_api_verbs::response_format::ResponseFormat;
 
 /// The id and name of the parent of all home workspaces.
 const HOMES: &str = "homes";
+/// The query parameter of a forwarded request that names the region that the user came by.
+const CAME_BY: &str = "cameBy";
 
 /// Whether the request asks for the user's home workspace.
 pub fn is_asked_for(call: &Call<'_>) -> bool {
@@ -52,9 +56,11 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
     let id = unburied(&state, &home_name(&call.user.name));
     if state.home_of(&id).is_none() {
         match state.home_of(&root()).filter(|group| *group != call.home.group() && !sender.forwarded) {
-            Some(founder) => {
-                let request = sender.forwarded(call, "GET", &sender.request.rest, Bytes::new())?;
-                let response = call.services.federation.forward(founder, request).await?;
+            Some(of_root) => {
+                let mut request = sender.forwarded(call, "GET", &sender.request.rest, Bytes::new())?;
+                let mark = if sender.request.raw_query.is_empty() { '?' } else { '&' };
+                request.target = format!("{}{mark}{CAME_BY}={}", request.target, call.home.group());
+                let response = call.services.federation.forward(of_root, request).await?;
                 if response.status != StatusCode::OK.as_u16() || !merge::parent_known(call.home, &id).await {
                     return Ok(forwarded_response(response));
                 }
@@ -64,7 +70,7 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
             }
             None => {
                 call.services.policies.decide(&root(), call.user, |rights| rights.expect(&create)).await?;
-                create_home(call, &state, &id).await?;
+                Box::pin(create_home(call, sender, &id)).await?;
             }
         }
         state = call.home.read_linearizable().await?;
@@ -80,10 +86,27 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
     form.object(StatusCode::OK, &object.to_string().into())
 }
 
-async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(), ApiError> {
-    let region = call.home.group().as_str();
-    placement::expect_room(shard::capacity(state, region), region, "~")?;
-    let (homes, root) = (unburied(state, HOMES), root());
+/// The other region that the user came by, if a new home can move there.
+fn came_by(call: &Call<'_>, sender: &Sender<'_>, state: &State) -> Option<GroupId> {
+    let region = call.query.get(CAME_BY).filter(|_| sender.forwarded && state.format() >= WITH_MOVES)?;
+    let is_known = call.services.federation.regions().iter().any(|view| view.group.as_str() == region && !view.local);
+    GroupId::new(region).ok().filter(|_| is_known && shard::capacity(state, region) < Capacity::AtHardLimit)
+}
+
+async fn create_home(call: &Call<'_>, sender: &Sender<'_>, id: &ClusterId) -> Result<(), ApiError> {
+    // A former owner of `root` may have made this home a moment ago.
+    if call.home.read_local().custody(&root()).is_some() {
+        merge::caught_up(&*call.services.federation).await;
+    }
+    let state = call.home.read_linearizable().await?;
+    if state.home_of(id).is_some() {
+        return Ok(());
+    }
+    let (region, wanted) = (call.home.group().as_str(), came_by(call, sender, &state));
+    if wanted.is_none() {
+        placement::expect_room(shard::capacity(&state, region), region, "~")?;
+    }
+    let (homes, root) = (unburied(&state, HOMES), root());
     if state.home_of(&homes).is_none() {
         let is_taken = state.name_holder(&root, HOMES, call.now_ms()).is_some();
         let name = if is_taken { generated_name(call, "homes-") } else { HOMES.to_owned() };
@@ -91,7 +114,13 @@ async fn create_home(call: &Call<'_>, state: &State, id: &ClusterId) -> Result<(
         let as_system = Call { context: Context { user, ..call.at(&root, call.path) }, admission: call.admission };
         create(&as_system, (&root, &homes), &name, "universal").await?;
     }
-    create(call, (&homes, id), id.as_str(), "home").await
+    create(call, (&homes, id), id.as_str(), "home").await?;
+    if let Some(to) = wanted
+        && let Err(failure) = Box::pin(handover::order(call.services, id, &to, false)).await
+    {
+        tracing::info!(%id, %to, ?failure, "a new home stays in the region of root");
+    }
+    Ok(())
 }
 
 /// Creates a workspace of a built-in type, unless a concurrent request has just done so.

@@ -90,6 +90,16 @@ async fn the_parent_decides_who_moves_a_workspace_but_a_home_is_its_owners() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_home_sets_out_for_the_region_that_the_user_came_by() {
+    let all = upgraded().await;
+    let (eu, us, home) = (&all[0], &all[1], format!("{WORKSPACES}/~"));
+    us.get_by("alice", &home).await.expect(200);
+    eu.get_by("bob", &format!("{home}?cameBy=us")).await.expect(200);
+    assert_eq!(eu.get("/clusters/user:alice/move").await.expect(200)["to"], "us");
+    assert_eq!(eu.get("/clusters/user:bob/move").await.expect(200)["phase"], "Settled");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_selector_binds_until_it_is_removed() {
     let all = upgraded().await;
     let (eu, pinned) = (&all[0], format!("{ACME}:pinned"));
