@@ -26,7 +26,9 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
     let ask = |what: &str| client.ask(&json!({"request": what})).map(|answer| answer[what].clone());
     let (list, field): (Value, _) = match words[..] {
         _ if word.starts_with('-') => return Ok(String::new()),
-        [.., "--region" | "--regions"] | ["region", "remove"] => (ask("regions")?, "region"),
+        [.., "--region" | "--regions"] | ["region", "remove" | "drain"] | ["region", "drain", _, "--to"] => {
+            (ask("regions")?, "region")
+        }
         ["members", "promote" | "demote" | "remove" | "transfer-leader"] | ["drain"] | ["drain", "--undo"] => {
             (ask("members")?, "name")
         }

@@ -18,6 +18,7 @@ mod backup;
 mod client;
 mod completion;
 mod distrust;
+mod evacuation;
 mod explain;
 mod grant;
 mod kube;
@@ -143,7 +144,7 @@ enum Command {
         #[command(subcommand)]
         verb: token::Verb,
     },
-    /// Show the regions of the federation, or remove one
+    /// Show the regions of the federation, or drain or remove one
     #[command(after_help = "Examples:\n  hanse region\n  hanse region remove ap")]
     Region {
         #[command(subcommand)]

@@ -6,11 +6,12 @@ use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
 use crate::distrust;
+use crate::evacuation::Evacuation;
 use crate::table::render;
 use crate::takeover;
 
 /// What `hanse region` can do.
-#[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
+#[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Verb {
     /// Show the regions (as without a verb)
     List,
@@ -60,6 +61,11 @@ docs/operate/disaster.md tells the rest.")]
         #[arg(long, short)]
         yes: bool,
     },
+    /// Move all workspaces out of a region, `root` too, and keep new ones out
+    ///
+    /// It needs an admin socket, and an administrator's kubeconfig. The workspaces stay in use. Ctrl-C stops it, and the
+    /// same command goes on with those that are left.
+    Drain(Evacuation),
     /// Remove a region from the federation for ever, with its name
     ///
     /// Only the region that holds `root` can remove one for all. It refuses while workspaces are at home in the region.
@@ -154,6 +160,7 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
         }
         Some(Verb::Distrust { name }) => distrust::run(&founders(client)?, name, as_json),
         Some(Verb::Takeover { name, yes }) => takeover::run(client, name.as_deref(), *yes, as_json),
+        Some(Verb::Drain(evacuation)) => evacuation.run(client, as_json),
         Some(Verb::Remove { name, force, only_here, region }) => {
             // `--only-here` goes to a daemon of the affected region, not to one of the region of `root`.
             let (client, force) = if *only_here {

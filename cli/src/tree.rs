@@ -43,6 +43,14 @@ struct Node {
     away: bool,
 }
 
+/// A workspace of one region.
+#[derive(Debug)]
+pub(crate) struct Resident {
+    pub(crate) path: String,
+    pub(crate) id: String,
+    pub(crate) is_ready: bool,
+}
+
 impl Tree {
     /// Fetches the workspace at the path and its descendants, page by page. The pages are not one snapshot: each shows
     /// the tree at the time of its request. For `root`, the orphans follow at the end.
@@ -97,6 +105,12 @@ impl Tree {
             !is_below && found.is_some()
         };
         self.nodes.iter().filter(is_topmost).map(|node| &*node.path).collect()
+    }
+
+    /// The workspaces whose home is the given region, parents first.
+    pub(crate) fn residents(self, region: &str) -> Vec<Resident> {
+        let resident = |node: Node| Resident { is_ready: node.phase == "Ready", path: node.path, id: node.id };
+        self.nodes.into_iter().filter(|node| node.home == region).map(resident).collect()
     }
 
     /// Returns all pages as one JSON value.

@@ -1,8 +1,8 @@
 //! `hanse ws`: switches kubectl between workspaces. It uses the same two contexts as kcp's plugin, so the two tools can
 //! be mixed.
 
-mod progress;
-mod relocation;
+pub(crate) mod progress;
+pub(crate) mod relocation;
 
 use std::collections::BTreeSet;
 

@@ -14,7 +14,7 @@ const WIDTH: usize = 20;
 const COLUMNS_MAX: usize = 79;
 const ERASE: &str = "\r\x1b[K";
 
-pub(super) struct Progress {
+pub(crate) struct Progress {
     total: usize,
     is_shown: bool,
     shares: Mutex<Shares>,
@@ -28,12 +28,12 @@ struct Shares {
 }
 
 impl Progress {
-    pub(super) fn new(total: usize) -> Self {
+    pub(crate) fn new(total: usize) -> Self {
         Self { total, is_shown: io::stderr().is_terminal(), shares: Mutex::default() }
     }
 
     /// Shows the server's report of a move.
-    pub(super) fn show(&self, report: &Value) {
+    pub(crate) fn show(&self, report: &Value) {
         let [copied, total] = ["copiedBytes", "totalBytes"].map(|field| report[field].as_u64().unwrap_or(0));
         let percent = usize::try_from((copied.saturating_mul(100) / total.max(1)).min(100)).unwrap_or(0);
         let mut shares = self.shares();
@@ -43,7 +43,7 @@ impl Progress {
     }
 
     /// Counts a move as ended.
-    pub(super) fn end(&self, id: &str) {
+    pub(crate) fn end(&self, id: &str) {
         let mut shares = self.shares();
         shares.running.remove(id);
         shares.ended += 1;
@@ -51,11 +51,11 @@ impl Progress {
     }
 
     /// Writes a line that stays.
-    pub(super) fn say(&self, line: &str) {
+    pub(crate) fn say(&self, line: &str) {
         drop(writeln!(io::stderr(), "{}{}", if self.is_shown { ERASE } else { "" }, one_line(line)));
     }
 
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.draw("");
     }
 

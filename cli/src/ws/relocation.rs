@@ -24,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The command stops waiting for a move of which it has heard nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(after_help = "Examples:
   hanse ws move shop --region us
   hanse ws move :root:acme --survives region --recursive
@@ -66,8 +66,47 @@ struct Workspace {
 struct Batch<'a> {
     asked: &'a Relocation,
     kube: &'a Kube,
-    progress: Progress,
-    is_interrupted: Arc<AtomicBool>,
+    progress: &'a Progress,
+    is_interrupted: &'a AtomicBool,
+}
+
+/// The move of one workspace to a region, for other commands.
+pub(crate) struct Order<'a> {
+    pub(crate) kube: &'a Kube,
+    pub(crate) id: &'a str,
+    pub(crate) to: &'a str,
+    pub(crate) unpin: bool,
+}
+
+impl Order<'_> {
+    /// Begins the move, and returns the server's report.
+    pub(crate) fn begin(&self, progress: &Progress, is_interrupted: &AtomicBool) -> Result<Value, ClientError> {
+        Batch { asked: &self.asked(), kube: self.kube, progress, is_interrupted }.begin(&self.url())
+    }
+
+    /// Follows the move to its end, and returns the last report with the warnings of the first.
+    pub(crate) fn wait(
+        &self,
+        progress: &Progress,
+        is_interrupted: &AtomicBool,
+        begun: &Value,
+    ) -> Result<Value, ClientError> {
+        if begun["to"].is_null() {
+            return Ok(begun.clone());
+        }
+        let mut report =
+            Batch { asked: &self.asked(), kube: self.kube, progress, is_interrupted }.wait(&self.url(), begun)?;
+        report["warnings"] = begun["warnings"].clone();
+        Ok(report)
+    }
+
+    fn url(&self) -> String {
+        format!("/clusters/{}/move", self.id)
+    }
+
+    fn asked(&self) -> Relocation {
+        Relocation { region: Some(self.to.to_owned()), unpin: self.unpin, ..Relocation::default() }
+    }
 }
 
 impl Relocation {
@@ -86,7 +125,8 @@ impl Relocation {
             let all = if self.recursive { subtree(kube, top, &mut failures) } else { vec![top] };
             let is_interrupted = catch_interrupts()
                 .map_err(|error| ClientError::Refused(format!("Ctrl-C cannot be caught: {error}")))?;
-            let batch = Batch { asked: self, kube, progress: Progress::new(all.len()), is_interrupted };
+            let progress = Progress::new(all.len());
+            let batch = Batch { asked: self, kube, progress: &progress, is_interrupted: &is_interrupted };
             for (workspace, ended) in all.iter().zip(batch.run(&all)) {
                 match ended {
                     Ok(mut report) => {
@@ -289,7 +329,7 @@ fn subtree(kube: &Kube, top: Workspace, failures: &mut Vec<String>) -> Vec<Works
 }
 
 /// A flag that the first Ctrl-C raises. The second one ends the program.
-fn catch_interrupts() -> std::io::Result<Arc<AtomicBool>> {
+pub(crate) fn catch_interrupts() -> std::io::Result<Arc<AtomicBool>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut interrupts = {
         let _inside = runtime.enter();

@@ -161,7 +161,11 @@ fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, 
 fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -> Node {
     let known = state.tree().get(id);
     let content: Value = known.and_then(|node| serde_json::from_slice(&node.row.content).ok()).unwrap_or_default();
-    let phase = if known.is_some() { content["status"]["phase"].as_str().unwrap_or_default() } else { "Ready" };
+    let phase = if known.is_some() && id.as_str() != ROOT {
+        content["status"]["phase"].as_str().unwrap_or_default()
+    } else {
+        "Ready"
+    };
     Node {
         id: id.clone(),
         home: state.home_of(id).map(GroupId::to_string).unwrap_or_default(),
