@@ -12,6 +12,7 @@ mod clients;
 mod crash;
 mod crds;
 mod door;
+mod drain;
 mod encryption;
 mod explain;
 mod exports;
