@@ -2,7 +2,7 @@
 //!
 //! Reading order: [`pair`] (pairs records into operations); [`linear`] (the search), [`object`] (the model of one
 //! object), [`linearizable`] (applies both to a history, with `shrink` for evidence); [`order`] (a logical cluster as a
-//! whole); [`backwards`]; [`set`]; [`watch`]; [`tree`]; [`takeover`].
+//! whole); [`backwards`]; [`set`]; [`watch`]; [`tree`]; [`takeover`]; [`moves`].
 
 pub mod pair;
 
@@ -13,6 +13,7 @@ pub(crate) mod shrink;
 
 pub mod backwards;
 pub mod gap;
+pub mod moves;
 pub mod order;
 pub mod set;
 pub mod takeover;

@@ -57,6 +57,8 @@ pub enum Shape {
     Stretched,
     /// The first region has a standby at the second site.
     Standby,
+    /// Every region but the first has a standby at the first site.
+    Standbys,
 }
 
 /// The name of the region that has a voter at each site.

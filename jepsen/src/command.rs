@@ -13,7 +13,7 @@ use nix::sched::{CloneFlags, unshare};
 use rustix::mount::{MountPropagationFlags, mount_change};
 
 use crate::cluster::{Plan, Programs, Shape};
-use crate::command::drill::{SitesArgs, TakeoverArgs};
+use crate::command::drill::{MovesArgs, SitesArgs, TakeoverArgs};
 use crate::doctor::{Diagnosis, DiskKind, NetKind};
 use crate::gap::{self, Fault};
 use crate::nemesis::{self, Entry, Need};
@@ -46,6 +46,8 @@ enum Verb {
     Sites(SitesArgs),
     /// Lose a region's voter under load, and let its standby take over
     Takeover(TakeoverArgs),
+    /// Move a workspace between regions under load, or crash regions at each step of a move
+    Moves(MovesArgs),
     /// Check a stored history again, and write its report anew
     Check(CheckArgs),
     /// List workloads and nemeses
@@ -202,7 +204,13 @@ fn start(verb: Verb) -> Result<Status> {
             return Ok(Status::Ok);
         }
         Verb::Check(args) => return check_again(&args),
-        Verb::Run(_) | Verb::Suite(_) | Verb::Gap(_) | Verb::Power(_) | Verb::Sites(_) | Verb::Takeover(_) => {}
+        Verb::Run(_)
+        | Verb::Suite(_)
+        | Verb::Gap(_)
+        | Verb::Power(_)
+        | Verb::Sites(_)
+        | Verb::Takeover(_)
+        | Verb::Moves(_) => {}
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().worker_threads(2).build()?;
     runtime.block_on(async {
@@ -214,6 +222,7 @@ fn start(verb: Verb) -> Result<Status> {
                 Verb::Power(args) => take_power(args).await,
                 Verb::Sites(args) => Box::pin(args.run()).await,
                 Verb::Takeover(args) => Box::pin(args.run()).await,
+                Verb::Moves(args) => Box::pin(args.run()).await,
                 Verb::Check(_) | Verb::List | Verb::Doctor => Ok(Status::Ok),
             }
         };

@@ -1,5 +1,8 @@
-//! Drills: runs on three distant sites, whose faults follow a fixed sequence that waits for the cluster at each step.
+//! Drills: runs on three sites, whose faults or moves follow a fixed sequence that waits for the cluster at each step.
 
+mod ballast;
+pub(crate) mod crash;
+mod moves;
 pub mod sites;
 mod takeover;
 
@@ -17,7 +20,7 @@ use crate::verdict::{Check, Status};
 /// The number of sites of a drill. Each has an ordinary region of one daemon.
 pub const SITES: usize = 3;
 
-/// A sequence of faults.
+/// A sequence of faults or moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Drill {
     /// A stretched region loses one site after the other.
@@ -30,27 +33,37 @@ pub enum Drill {
         /// The workspaces that the region has beforehand, beside those of the workload.
         workspaces: usize,
     },
+    /// A workspace moves from region to region, without a fault.
+    Moves {
+        /// The number of moves.
+        moves: usize,
+        /// The size of the objects that it has beside those of the workload.
+        bytes: u64,
+    },
 }
 
 impl Drill {
-    /// Returns the reason and the remedy if drills cannot work with this network.
+    /// Returns the reason and the remedy if it cannot work with this network.
     #[must_use]
-    pub fn lacks(net: NetKind) -> Option<String> {
-        (net != NetKind::Switch).then(|| "distant sites take --net switch: see `jepsen doctor`".to_owned())
+    pub fn lacks(self, net: NetKind) -> Option<String> {
+        (net != NetKind::Switch && self.shape() != Shape::Plain)
+            .then(|| "distant sites take --net switch: see `jepsen doctor`".to_owned())
     }
 
     pub(crate) fn shape(self) -> Shape {
         match self {
             Self::Sites { .. } => Shape::Stretched,
             Self::Takeover { .. } => Shape::Standby,
+            Self::Moves { .. } => Shape::Plain,
         }
     }
 
-    /// The region that holds the workload's workspaces.
-    pub(crate) fn home(self) -> &'static str {
+    /// The region that holds the workload's workspaces, if one holds all.
+    pub(crate) fn home(self) -> Option<&'static str> {
         match self {
-            Self::Sites { .. } => STRETCHED,
-            Self::Takeover { .. } => takeover::REGION,
+            Self::Sites { .. } => Some(STRETCHED),
+            Self::Takeover { .. } => Some(takeover::REGION),
+            Self::Moves { .. } => None,
         }
     }
 
@@ -59,6 +72,7 @@ impl Drill {
         match self {
             Self::Sites { rounds } => format!("sites --workload {workload} --rounds {rounds}"),
             Self::Takeover { workspaces } => format!("takeover --workspaces {workspaces}"),
+            Self::Moves { moves, bytes } => format!("moves --moves {moves} --bytes {bytes}"),
         }
     }
 
@@ -67,15 +81,19 @@ impl Drill {
         match self {
             Self::Sites { .. } => sites::prepare(run).await,
             Self::Takeover { workspaces } => takeover::prepare(stage, run, workspaces).await,
+            Self::Moves { bytes, .. } => moves::prepare(run, bytes).await,
         }
     }
 
     /// Injects the faults. A step that the cluster does not complete ends the drill, with a failed check.
-    pub(crate) async fn perform(self, stage: &Stage, nemeses: &[&'static Entry]) -> Vec<Check> {
+    pub(crate) async fn perform(self, stage: &Stage, run: &Run, nemeses: &[&'static Entry]) -> Vec<Check> {
         let checks = match self {
             Self::Sites { rounds } => sites::perform(stage, nemeses, rounds).await,
             Self::Takeover { .. } => {
                 takeover::perform(stage, nemeses).await.map(|summary| vec![Check::new(NAME, Status::Ok, summary)])
+            }
+            Self::Moves { moves, bytes } => {
+                moves::perform(run, moves, bytes).await.map(|summary| vec![Check::new(NAME, Status::Ok, summary)])
             }
         };
         checks.unwrap_or_else(|error| vec![Check::new(NAME, Status::Failed, format!("{error:#}"))])

@@ -62,7 +62,8 @@ impl Wish {
         let nemesis = if nemeses.is_empty() { "none".to_owned() } else { nemeses.join(",") };
         if let Some(drill) = self.drill {
             let (verb, rate, seed) = (drill.command(&self.workload), self.rate, self.seed);
-            return format!("cargo run --release -p jepsen -- {verb} --nemesis {nemesis} --rate {rate} --seed {seed}");
+            let faults = if nemeses.is_empty() { String::new() } else { format!(" --nemesis {nemesis}") };
+            return format!("cargo run --release -p jepsen -- {verb}{faults} --rate {rate} --seed {seed}");
         }
         format!(
             "cargo run --release -p jepsen -- run --workload {} --nemesis {nemesis} --regions {} --daemons {} --time-limit {} --rate {} --seed {}",
@@ -125,7 +126,7 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
         recorder: Arc::clone(&stage.recorder),
         seed: wish.seed,
         rate: wish.rate,
-        home: wish.drill.map(|drill| drill.home().to_owned()),
+        home: wish.drill.and_then(Drill::home).map(str::to_owned),
         stop: stopped,
     });
     workload.setup(&shared).await.context("the workload cannot be set up")?;
@@ -139,7 +140,7 @@ pub async fn run(wish: &Wish) -> Result<Outcome> {
         let (workload, shared) = (Arc::clone(&workload), Arc::clone(&shared));
         loops.spawn(async move { workload.operate(&shared, place).await });
     }
-    let mut checks = stage.break_things(wish).await?;
+    let mut checks = stage.break_things(wish, &shared).await?;
     // Keep the workload running, so that the history shows the recovery too.
     tokio::time::sleep(AFTERMATH).await;
     stop.send_replace(true);
@@ -219,11 +220,11 @@ impl Stage {
     }
 
     /// Injects the faults, heals everything and waits for recovery.
-    async fn break_things(&self, wish: &Wish) -> Result<Vec<Check>> {
+    async fn break_things(&self, wish: &Wish, run: &Run) -> Result<Vec<Check>> {
         let mut supervision = JoinSet::new();
         supervision.spawn(supervise(Arc::clone(&self.cluster), Arc::clone(&self.recorder), Arc::clone(&self.ends)));
         let mut checks = match wish.drill {
-            Some(drill) => Box::pin(drill.perform(self, &wish.nemeses)).await,
+            Some(drill) => Box::pin(drill.perform(self, run, &wish.nemeses)).await,
             None => {
                 self.rage(wish).await?;
                 Vec::new()

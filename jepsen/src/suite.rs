@@ -44,6 +44,7 @@ pub const MATRIX: &[Cell] = &[
     drill("register", &["kill-site", "cut-site"], Drill::Sites { rounds: 4 }),
     drill("takeover", &["kill-site"], Drill::Takeover { workspaces: 20 }),
     drill("takeover", &["cut-site"], Drill::Takeover { workspaces: 20 }),
+    cell("move", &["partition", "kill"], 3, 1),
     cell("register", &["loss", "slow"], 3, 1),
     cell("register", &["stall"], 1, 3),
     cell("register", &["membership", "kill"], 1, 3),
@@ -110,7 +111,7 @@ pub async fn run(terms: &Terms<'_>, mut told: impl FnMut(&Cell, &CellResult)) ->
     let mut results = Vec::new();
     // Evaluate this once, because a missing tool may be installed during the run.
     let obstacle = |cell: &Cell| {
-        let of_drill = cell.drill.and_then(|_| Drill::lacks(terms.net));
+        let of_drill = cell.drill.and_then(|drill| drill.lacks(terms.net));
         of_drill.or_else(|| cell.entries().iter().find_map(|entry| entry.lacks(terms.net, terms.disk)))
     };
     let obstacles: Vec<Option<String>> = MATRIX.iter().map(obstacle).collect();

@@ -2,6 +2,7 @@
 
 use crate::port::Workload;
 
+pub mod moves;
 pub mod register;
 pub mod set;
 pub mod takeover;
@@ -29,14 +30,18 @@ pub fn all() -> Vec<Box<dyn Workload>> {
         Box::<watch::Watch>::default(),
         Box::new(tree::Tree::of_names()),
         Box::new(tree::Tree::of_moves()),
+        Box::new(moves::Move::endless()),
     ]
 }
 
-/// Finds a workload by name: one of [`all`], or that of a takeover.
+/// Finds a workload by name: one of [`all`], or that of a drill.
 #[must_use]
 pub fn by_name(name: &str) -> Option<Box<dyn Workload>> {
     if name == takeover::NAME {
         return Some(Box::<takeover::Takeover>::default());
+    }
+    if name == moves::OF_DRILL {
+        return Some(Box::new(moves::Move::of_drill()));
     }
     all().into_iter().find(|workload| workload.name() == name)
 }

@@ -104,7 +104,12 @@ impl Layout {
             (Shape::Standby, [region, site, ..]) => {
                 places.push(place((0, region.as_str()), plan.daemons, site.as_str()));
             }
-            (Shape::Plain | Shape::Standby, _) => {}
+            (Shape::Standbys, [site, regions @ ..]) => {
+                for (number, region) in regions.iter().enumerate() {
+                    places.push(place((number + 1, region.as_str()), plan.daemons, site.as_str()));
+                }
+            }
+            (Shape::Plain | Shape::Standby | Shape::Standbys, _) => {}
         }
         Self { places }
     }
@@ -175,9 +180,12 @@ impl Layout {
 
 fn prepare(plan: &Plan, ports: u16) -> Result<()> {
     let shape = match (plan.shape, plan.regions.as_slice()) {
-        (Shape::Stretched, _) => Some(format!("--stretched={STRETCHED}")),
-        (Shape::Standby, [region, site, ..]) => Some(format!("--standby={region}={site}")),
-        (Shape::Plain | Shape::Standby, _) => None,
+        (Shape::Stretched, _) => vec![format!("--stretched={STRETCHED}")],
+        (Shape::Standby, [region, site, ..]) => vec![format!("--standby={region}={site}")],
+        (Shape::Standbys, [site, regions @ ..]) => {
+            regions.iter().map(|region| format!("--standby={region}={site}")).collect()
+        }
+        (Shape::Plain | Shape::Standby | Shape::Standbys, _) => Vec::new(),
     };
     let output = Command::new(plan.programs.first())
         .args(["up", "--prepare-only", "--regions", &plan.regions.join(",")])

@@ -1,15 +1,17 @@
-//! The command lines of `jepsen sites` and `jepsen takeover`.
+//! The command lines of `jepsen sites`, `jepsen takeover` and `jepsen moves`.
 
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
 
-use super::{GroundArgs, describe, parse_nemeses};
-use crate::drill::{Drill, SITES};
+use super::{GroundArgs, describe, parse_nemeses, say};
+use crate::doctor::{DiskKind, NetKind};
+use crate::drill::{Drill, SITES, crash};
 use crate::run::{self, Wish};
+use crate::table;
 use crate::verdict::Status;
-use crate::workload::takeover;
+use crate::workload::{moves, takeover};
 
 #[derive(Args)]
 pub(super) struct SitesArgs {
@@ -34,6 +36,21 @@ pub(super) struct TakeoverArgs {
     /// How its voter is lost
     #[arg(long, default_value = "kill-site", value_parser = NEMESES)]
     nemesis: String,
+    #[command(flatten)]
+    common: DrillArgs,
+}
+
+#[derive(Args)]
+pub(super) struct MovesArgs {
+    /// How often the workspace moves
+    #[arg(long, default_value_t = 100)]
+    moves: usize,
+    /// Fill it first with this many bytes of random objects
+    #[arg(long, default_value_t = 0)]
+    bytes: u64,
+    /// Kill or take over a region at each step of a move, in place of that
+    #[arg(long, conflicts_with_all = ["moves", "bytes", "rate"])]
+    crash: bool,
     #[command(flatten)]
     common: DrillArgs,
 }
@@ -64,11 +81,40 @@ impl TakeoverArgs {
     }
 }
 
+impl MovesArgs {
+    pub(super) async fn run(mut self) -> Result<Status> {
+        // The other disks are in memory, and no fault here needs them.
+        self.common.ground.disk = self.common.ground.disk.or(Some(DiskKind::Directory));
+        if self.crash {
+            return crash_moves(self.common.ground).await;
+        }
+        let drill = Drill::Moves { moves: self.moves, bytes: self.bytes };
+        self.common.run(drill, moves::OF_DRILL.to_owned(), &[], moves::OF_DRILL).await
+    }
+}
+
+async fn crash_moves(mut ground: GroundArgs) -> Result<Status> {
+    ground.net = ground.net.or(Some(NetKind::Loopback));
+    let chosen = ground.choose("crash")?;
+    let seed = chosen.seed;
+    let rows = crash::run(chosen.plan(1), |rows| {
+        if let Some(last) = rows.last() {
+            say(&format!("{} cases, up to: {}", rows.len(), last.cells.join(", ")));
+        }
+    })
+    .await?;
+    let status = rows.iter().map(|row| row.status).max().unwrap_or(Status::Unproven);
+    let cells: Vec<Vec<String>> = rows.into_iter().map(|row| row.cells).collect();
+    say(table::render(&crash::HEAD, &cells).trim_end());
+    say(&format!("{}: {} cases; seed {seed}", table::verdict(status), cells.len()));
+    Ok(status)
+}
+
 impl DrillArgs {
     async fn run(self, drill: Drill, workload: String, nemeses: &[String], folder: &str) -> Result<Status> {
         let nemeses = parse_nemeses(nemeses)?;
         let chosen = self.ground.choose(folder)?;
-        if let Some(why) = Drill::lacks(chosen.net) {
+        if let Some(why) = drill.lacks(chosen.net) {
             bail!(why);
         }
         let wish = Wish {
@@ -109,5 +155,7 @@ mod tests {
         assert_eq!(sites.nemesis, ["kill-site", "cut-site"]);
         let Verb::Takeover(takeover) = parse(Drill::Takeover { workspaces: 7 }) else { panic!("another verb") };
         assert_eq!(takeover.workspaces, 7);
+        let Verb::Moves(moves) = parse(Drill::Moves { moves: 3, bytes: 9 }) else { panic!("another verb") };
+        assert_eq!((moves.moves, moves.bytes, moves.crash), (3, 9, false));
     }
 }

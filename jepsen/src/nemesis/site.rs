@@ -60,7 +60,7 @@ impl Nemesis for CutSite {
 /// Picks a site. Also returns whether it leads a region that has daemons at other sites.
 async fn choose(arena: &mut Arena) -> (String, bool) {
     match arena.cluster.plan.shape {
-        Shape::Plain => (arena.region(), false),
+        Shape::Plain | Shape::Standbys => (arena.region(), false),
         Shape::Standby => (arena.cluster.plan.regions.first().cloned().unwrap_or_default(), true),
         Shape::Stretched => {
             let leading = arena.cluster.leader(STRETCHED).await.map(|leader| leader.place.site.clone());

@@ -22,11 +22,13 @@ use crate::port::{BoxFuture, NoAnswer, Opened, Run, Workload};
 use crate::verdict::Verdict;
 
 /// The workload's name, and label of its objects.
-const NAME: &str = "watch";
+pub(super) const NAME: &str = "watch";
 /// Loops that write.
-const WRITERS: u64 = 6;
+pub(super) const WRITERS: u64 = 6;
 /// Loops that watch.
 const WATCHERS: u64 = 12;
+/// All loops. One more makes the last writes.
+pub(super) const LOOPS: u64 = WRITERS + WATCHERS + 1;
 /// Objects of a workspace that are in use at a time.
 const KEYS: u64 = 6;
 /// The number of writes after which new keys are used.
@@ -43,6 +45,8 @@ const FLOORS: Floors = Floors {
 /// The `watch` workload.
 #[derive(Debug, Default)]
 pub struct Watch {
+    /// The only workspace, where another workload has made it.
+    workspace: Option<&'static str>,
     values: AtomicU64,
     /// The position of each watcher: its logical cluster and the last revision that it saw.
     positions: Mutex<BTreeMap<u64, (String, u64)>>,
@@ -54,8 +58,7 @@ impl Workload for Watch {
     }
 
     fn concurrency(&self) -> u64 {
-        // One more for the last writes.
-        WRITERS + WATCHERS + 1
+        LOOPS
     }
 
     fn setup<'a>(&'a self, run: &'a Run) -> BoxFuture<'a, anyhow::Result<()>> {
@@ -74,9 +77,9 @@ impl Workload for Watch {
 
     fn finish<'a>(&'a self, run: &'a Run) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
-            let mut driver = Driver::new(run, WRITERS + WATCHERS, WRITERS + WATCHERS + 1);
+            let mut driver = Driver::new(run, WRITERS + WATCHERS, LOOPS);
             let mut lasts = BTreeMap::new();
-            for cluster in clusters::paths(run, NAME) {
+            for cluster in self.paths(run) {
                 let last = self.last_word(&mut driver, &cluster).await?;
                 lasts.insert(cluster, last);
             }
@@ -110,9 +113,18 @@ impl Workload for Watch {
 }
 
 impl Watch {
+    /// The clients of one workspace that exists.
+    pub(super) fn of(workspace: &'static str) -> Self {
+        Self { workspace: Some(workspace), ..Self::default() }
+    }
+
+    fn paths(&self, run: &Run) -> Vec<String> {
+        self.workspace.map_or_else(|| clusters::paths(run, NAME), |path| vec![path.to_owned()])
+    }
+
     async fn write(&self, run: &Run, place: u64) {
         let mut driver = Driver::new(run, place, WRITERS);
-        let clusters = clusters::paths(run, NAME);
+        let clusters = self.paths(run);
         let mut seen: BTreeMap<(String, String), u64> = BTreeMap::new();
         while driver.turn().await {
             let Some(cluster) = driver.random.pick(&clusters).cloned() else { return };
@@ -154,7 +166,7 @@ impl Watch {
 
     async fn follow(&self, run: &Run, place: u64) {
         let mut driver = Driver::new(run, place, WATCHERS);
-        let clusters = clusters::paths(run, NAME);
+        let clusters = self.paths(run);
         let Some(cluster) = usize::try_from(place).ok().and_then(|place| clusters.get(place % clusters.len().max(1)))
         else {
             return;
