@@ -164,6 +164,17 @@ fn a_controller_of_all_consumers_misses_no_event_under_a_restart() -> Result<()>
 }
 
 #[test]
+#[ignore = "needs Go"]
+fn a_controller_misses_and_finalizes_nothing_while_its_consumer_and_its_provider_move() -> Result<()> {
+    let program = go_program()?;
+    let mut federation = Federation::up("eu,us", 1)?;
+    let mut command = Command::new(program);
+    command.args(["-only=moves", "-kubeconfig"]).arg(federation.path().join("kubeconfig"));
+    run(&mut command, &mut federation, &["moves"], 0)?;
+    federation.stop()
+}
+
+#[test]
 #[ignore = "needs the network, for the crates of kube-rs"]
 fn controllers_of_kube_rs_lose_nothing_under_a_restart() -> Result<()> {
     let program = kube_program()?;

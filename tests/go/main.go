@@ -42,6 +42,7 @@ var scenarios = []scenario{
 	{"webhook", webhooks},
 	{"manager", manager},
 	{"provider", provider},
+	{"moves", moves},
 }
 
 // stage is what a scenario finds: a fresh workspace and the means to have the daemon restarted.
@@ -151,7 +152,7 @@ func main() {
 	flags := flag.NewFlagSet("clients", flag.ExitOnError)
 	kubeconfig := flags.String("kubeconfig", os.Getenv("KUBECONFIG"), "the kubeconfig of an administrator of root")
 	duration := flags.Duration("duration", 10*time.Second, "how long the scenarios under load run")
-	only := flags.String("only", "openapi,typed,dynamic,informers,conflict,webhook,manager", "names of scenarios, with commas; provider needs a fresh daemon")
+	only := flags.String("only", "openapi,typed,dynamic,informers,conflict,webhook,manager", "names of scenarios, with commas; provider needs a fresh daemon, and moves the regions eu and us")
 	restarts := flags.Bool("restart", true, "ask for restarts of the daemon, and wait for them")
 	accountAt := flags.String("account-at", "", "run as a service account, through the server with this URL")
 	verbose := flags.Bool("verbose", false, "show the logs of the libraries")

@@ -22,6 +22,9 @@ import (
 
 var boats = schema.GroupVersionResource{Group: "sea.example.com", Version: "v1", Resource: "boats"}
 
+const boatSchema = `{"group":"sea.example.com","scope":"Cluster","names":{"plural":"boats","kind":"Boat"},"versions":[{"name":"v1","served":true,
+	"storage":true,"subresources":{"status":{}},"schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}]}`
+
 func apis(resource string) schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: "apis.kcp.io", Version: "v1alpha1", Resource: resource}
 }
@@ -95,9 +98,7 @@ func (f *fleet) handle(ctx context.Context, event watch.Event) {
 // provider serves consumers that come and go, beside those of a rival with the same resource, through a restart.
 func provider(ctx context.Context, stage *stage) string {
 	server, path, _ := strings.Cut(stage.config.Host, "/clusters/")
-	create(ctx, stage.config, apis("apiresourceschemas"), "APIResourceSchema", "a.boats.sea.example.com",
-		`{"group":"sea.example.com","scope":"Cluster","names":{"plural":"boats","kind":"Boat"},"versions":[{"name":"v1","served":true,
-		"storage":true,"subresources":{"status":{}},"schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}]}`)
+	create(ctx, stage.config, apis("apiresourceschemas"), "APIResourceSchema", "a.boats.sea.example.com", boatSchema)
 	for _, name := range []string{"sea", "rival"} {
 		create(ctx, stage.config, apis("apiexports"), "APIExport", name, `{"latestResourceSchemas":["a.boats.sea.example.com"]}`)
 	}
