@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use hanse_tests::binary::{binary, project};
 use hanse_tests::federation::Federation;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::{names, runtime};
 
@@ -133,7 +133,7 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
 }
 
 #[test]
-fn a_region_keeps_its_format_until_the_upgrade_is_finalized() -> Result<()> {
+fn a_region_keeps_its_format_and_nothing_moves_until_the_upgrade_is_finalized() -> Result<()> {
     let hold = "eu-1/hold-upgrade";
     let federation =
         Federation::open(&released()?[0].join("federation"), |directory| Ok(fs::write(directory.join(hold), "")?))?;
@@ -142,6 +142,16 @@ fn a_region_keeps_its_format_until_the_upgrade_is_finalized() -> Result<()> {
     };
     crate::members::until("us writes the new format", || is_raised(1))?;
     ensure!(!is_raised(0)? && federation.status("eu-1")?.to_string().contains("it holds the upgrade"));
+    let runtime = runtime()?;
+    let order = |path: &str, region: &str| {
+        runtime.block_on(async { federation.client("us-1")?.post(path, &json!({"region": region})).await })
+    };
+    let refusal = order("/clusters/root:org:team/move", "eu")?;
+    let why = refusal.json()["message"].to_string();
+    ensure!(refusal.status == 409 && why.contains("an older version") && why.contains("upgrade: eu;"), "{refusal:?}");
     fs::remove_file(federation.path().join(hold))?;
-    crate::members::until("eu writes the new format", || is_raised(0))
+    crate::members::until("eu writes the new format", || is_raised(0))?;
+    crate::members::until("a move is allowed", || {
+        Ok(order("/clusters/root/move?dryRun=All", "us")?.status.is_success())
+    })
 }
