@@ -38,6 +38,7 @@ mod quota;
 mod region;
 mod renewal;
 mod replica;
+mod revival;
 mod shell;
 mod sites;
 mod takeover;
