@@ -163,13 +163,6 @@ impl Overview {
     pub(crate) async fn own_status(&self) -> DaemonStatus {
         let raft = self.group.status();
         let view = self.home.read_local();
-        let role = match raft.role {
-            Role::Leader => "leader",
-            Role::Follower => "follower",
-            Role::Candidate => "candidate",
-            Role::Learner => "learner",
-            Role::Stopped => "stopped",
-        };
         let TreeDigest { heads, workspaces, digest } = self.digest(&view).await;
         let engine_responds = timeout(ENGINE_MAX, self.group.engine_responds()).await.unwrap_or(false);
         let failure = self.group.failure().borrow().as_ref().map(ToString::to_string);
@@ -185,7 +178,7 @@ impl Overview {
             holds_upgrade: view.format() < format::NEWEST && is_held(&self.config),
             reachable: true,
             error: None,
-            role: Some(role.to_owned()),
+            role: Some(role_name(raft.role).to_owned()),
             // The engine keeps reporting the last leader until there is a new one.
             leader: raft.leader.filter(|_| self.group.is_led()).map(|leader| leader.0),
             term: Some(raft.term.0),
@@ -487,6 +480,16 @@ impl Administration for Overview {
 
     fn unready(&self) -> BoxFuture<'_, Option<String>> {
         Box::pin(async { custody::unready(&self.federation_status().await.regions) })
+    }
+}
+
+const fn role_name(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Candidate => "candidate",
+        Role::Learner => "learner",
+        Role::Stopped => "stopped",
     }
 }
 

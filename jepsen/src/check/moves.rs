@@ -12,8 +12,6 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use serde_json::Value;
-
 use super::pair::{Operation, Refusal, evidence, operations};
 use super::watch::{End, Event, Stream};
 use crate::gap::quantile;

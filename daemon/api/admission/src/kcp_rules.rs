@@ -68,7 +68,7 @@ fn invalid(context: &Context<'_>, object: &Value, cause: Cause) -> ApiError {
 
 /// A migration moves any workspace, so no role of a tenant may be enough to write one.
 fn of_migration(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
-    let in_root = context.cluster.is_some_and(|cluster| cluster.as_str() == hanse_store::state::ROOT);
+    let in_root = context.cluster.is_some_and(|cluster| cluster.as_str() == ROOT);
     let is_allowed = if in_root { context.user.is_administrator() } else { !old.is_null() };
     let why = "only administrators write LogicalClusterMigrations, and only in root: type `hanse ws move`";
     if is_allowed { Ok(()) } else { Err(forbidden(context, object, why)) }

@@ -57,8 +57,8 @@ use hanse_api_mount::concurrency_limit::ConcurrencyLimit;
 use hanse_api_mount::tunnels::Tunnels;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
-use hanse_api_workspace::arrival;
 use hanse_api_workspace::restore::signer::Signer;
+use hanse_api_workspace::{arrival, distrust};
 
 /// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
@@ -405,6 +405,14 @@ impl Api {
             let made = http::HeaderValue::from_str(&hanse_api_kinds::stored_object::uuid(&*self.services.random));
             made.unwrap_or(http::HeaderValue::from_static("-"))
         })
+    }
+
+    /// Lets every region strike a former home from its workspaces, and returns the result of each.
+    ///
+    /// # Errors
+    /// The federation has never had such a region.
+    pub async fn distrust(&self, region: &str) -> Result<serde_json::Value, String> {
+        Box::pin(distrust::everywhere(&self.services, region)).await
     }
 
     /// Runs the parent's policies and webhooks on a workspace that is being restored. Returns the content of its row.

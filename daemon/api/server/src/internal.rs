@@ -1,9 +1,7 @@
 //! Internal requests between daemons. They have no user, and the listener serves none of them.
 
 use hanse_base::id::GroupId;
-use serde_json::Value;
 
-use crate::api::Api;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
@@ -31,14 +29,4 @@ pub(super) async fn respond(
         handover::needs::TARGET => Box::pin(handover::needs::respond(services, from, body)).await,
         _ => return None,
     })
-}
-
-impl Api {
-    /// Lets every region strike a former home from its workspaces, and returns the result of each.
-    ///
-    /// # Errors
-    /// The federation has never had such a region.
-    pub async fn distrust(&self, region: &str) -> Result<Value, String> {
-        Box::pin(distrust::everywhere(&self.services, region)).await
-    }
 }

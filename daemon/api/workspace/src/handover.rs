@@ -4,8 +4,8 @@
 //! two groups' states, so any leader goes on with it. The source pushes: `source` calls `target`.
 
 pub mod migration;
-mod order;
 pub mod needs;
+mod order;
 mod pages;
 pub mod profile;
 pub mod request;

@@ -57,15 +57,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(20);
 #[derive(Clone, Copy)]
 enum Sign {
     /// The target holds objects of the workspace.
-    HasCopy,
+    Begun,
     /// It holds every one that the source holds.
-    HasAll,
+    Copied,
     /// The source does not list the LogicalCluster.
-    HasLeft,
+    Left,
     /// The target lists it.
-    HasOpened,
+    Opened,
     /// The source holds the same tree as the target.
-    HasLearned,
+    Learned,
 }
 
 impl Scene {
@@ -104,33 +104,33 @@ impl Scene {
 
     /// Reaches the steps from [`Step::Left`] on, each from the one before. The workspace must fit into one page.
     async fn switch(&self, step: Step, subject: &Subject) -> Result<bool> {
-        if !self.shows(Sign::HasCopy, subject).await? {
+        if !self.shows(Sign::Begun, subject).await? {
             return Ok(false);
         }
         // The source now waits for its standby. The writes of this moment make up the last page.
         sleep(MOMENT).await;
         self.stop(TARGET.voter)?;
         self.cluster.member(SOURCE.standby)?.go_on()?;
-        let has_left = self.shows(Sign::HasLeft, subject).await?;
+        let has_left = self.shows(Sign::Left, subject).await?;
         if step == Step::Left || !has_left {
             return Ok(has_left);
         }
         self.stop(TARGET.standby)?;
         self.cluster.member(TARGET.voter)?.go_on()?;
-        let is_held = self.shows(Sign::HasAll, subject).await?
+        let is_held = self.shows(Sign::Copied, subject).await?
             && has_door(&self.client, TARGET.voter, &subject.id).await == Some(false);
         if step == Step::Received || !is_held {
             return Ok(is_held);
         }
         self.stop(SOURCE.voter)?;
         self.cluster.member(TARGET.standby)?.go_on()?;
-        let has_opened = self.shows(Sign::HasOpened, subject).await?;
+        let has_opened = self.shows(Sign::Opened, subject).await?;
         if step == Step::Opened || !has_opened {
             return Ok(has_opened);
         }
         self.stop(SOURCE.standby)?;
         self.cluster.member(SOURCE.voter)?.go_on()?;
-        let has_learned = self.shows(Sign::HasLearned, subject).await?;
+        let has_learned = self.shows(Sign::Learned, subject).await?;
         sleep(MOMENT).await;
         Ok(has_learned)
     }
@@ -149,14 +149,14 @@ impl Scene {
         let (socket, begun) = (self.cluster.member(SOURCE.voter)?.admin_socket(), Instant::now());
         while begun.elapsed() < REACH_MAX {
             let is_there = match sign {
-                Sign::HasCopy => !held(&self.client, TARGET.voter, &subject.id).await.is_empty(),
-                Sign::HasAll => {
+                Sign::Begun => !held(&self.client, TARGET.voter, &subject.id).await.is_empty(),
+                Sign::Copied => {
                     let all = held(&self.client, SOURCE.voter, &subject.id).await;
                     !all.is_empty() && all == held(&self.client, TARGET.voter, &subject.id).await
                 }
-                Sign::HasLeft => has_door(&self.client, SOURCE.voter, &subject.id).await == Some(false),
-                Sign::HasOpened => has_door(&self.client, TARGET.voter, &subject.id).await == Some(true),
-                Sign::HasLearned => status::ask(&socket).await.is_some_and(|status| {
+                Sign::Left => has_door(&self.client, SOURCE.voter, &subject.id).await == Some(false),
+                Sign::Opened => has_door(&self.client, TARGET.voter, &subject.id).await == Some(true),
+                Sign::Learned => status::ask(&socket).await.is_some_and(|status| {
                     let tree = |name: &str| status.daemons().find(|daemon| daemon.name == name)?.tree.clone();
                     tree(SOURCE.voter).is_some() && tree(SOURCE.voter) == tree(TARGET.voter)
                 }),

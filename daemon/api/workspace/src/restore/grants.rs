@@ -95,7 +95,7 @@ fn present_key(state: &State, key: &Key) -> Option<Key> {
         return Some(key.clone());
     }
     let is_published = [CLUSTER_ROLE_BINDINGS, AGENTS].contains(&key.resource());
-    let is_known = copy::confirmed_ms(state, home).is_some() && copy::is_whole(state, home, &id);
+    let is_known = copy::confirmed_ms(state, home).is_some() && copy::is_whole(state, &id);
     Origin::of(state, &id).key(key.resource(), key.name()).filter(|_| is_published && is_known)
 }
 
