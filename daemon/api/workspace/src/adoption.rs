@@ -52,7 +52,13 @@ impl Adopter {
     /// # Errors
     /// The group is unavailable, or refuses a transaction.
     pub async fn step(&self) -> Result<bool, ReconcileError> {
-        let state = self.federation.local().read_local();
+        let mut state = self.federation.local().read_local();
+        let adopts = state.format() >= format::WITH_MOVES && state.owner_of_root() == Some(state.group());
+        if adopts && !state.stranded().is_empty() {
+            // A workspace may have left the removed region at the last moment.
+            Box::pin(crate::merge::caught_up(&*self.federation)).await;
+            state = self.federation.local().read_local();
+        }
         let stranded = state.stranded();
         let is_done = stranded.is_empty();
         if state.format() >= format::WITH_ADOPTION {
