@@ -1,7 +1,7 @@
 //! The founding region adopts the workspaces of a removed region, and all others follow it.
 
 use hanse_store::adoption::{Adoption, ROWS_MAX};
-use hanse_store::format::{WITH_ADOPTION, WITH_OWNERS};
+use hanse_store::format::{WITH_ADOPTION, WITH_MOVES, WITH_OWNERS};
 use hanse_store::machine::Machine;
 use hanse_store::roster::{MembershipChange, Roster};
 use hanse_store::txn::{Operation, Refusal, Txn};
@@ -64,8 +64,10 @@ fn assert_agree(eu: &Machine, other: &Machine) {
 
 #[test]
 fn all_regions_reach_one_tree_in_whichever_order_the_removal_and_the_rows_arrive() {
-    for rows_first in [false, true] {
-        let [mut eu, _us, mut ap] = federation(raised("ap"));
+    for (rows_first, to) in [(false, WITH_ADOPTION), (true, WITH_ADOPTION), (false, WITH_MOVES), (true, WITH_MOVES)] {
+        let mut ap = machine("ap");
+        done(&mut ap, txn(vec![Operation::RaiseFormat { to, roster: 0 }]));
+        let [mut eu, _us, mut ap] = federation(ap);
         remove_and_adopt(&mut eu);
         if rows_first {
             deliver(&eu, &mut ap);
@@ -73,7 +75,7 @@ fn all_regions_reach_one_tree_in_whichever_order_the_removal_and_the_rows_arrive
             assert_eq!(ap.state().home_of(&id("shop")), Some(&group("us")), "us is not removed here yet");
             ap = reloaded(&ap);
             remove_us(&mut ap);
-            assert!(ap.state().awaits_acceptance(&id("shop")));
+            assert_eq!(ap.state().awaits_acceptance(&id("shop")), to == WITH_ADOPTION);
             done(&mut ap, accept());
         } else {
             remove_us(&mut ap);

@@ -115,7 +115,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 1;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "0FA1031960EA0D9D09AF22BE5F9D09B532ADD4C7CDA6D6AE5C3DF492B5BB9034";
+const BUILT_IN_DIGEST: &str = "B6811905CE37E7A4482F3314EB5943FD33CF48687A2FDB1C17F1A46F25D4F955";
 
 #[cfg(test)]
 mod tests {
