@@ -322,7 +322,24 @@ async fn judge(
         let void = signer.take().filter(|_| !vacancies.kept.is_empty());
         notes.extend(void.map(|region| format!("tokens that region {region} has signed may be void: {why}")));
     }
+    notes.extend(trusted(view, &vacancies, signer.as_ref()));
     Verdict { vacancies, signer, notes }
+}
+
+/// One line for each other region whose keys will count for a kept id. It may have been distrusted meanwhile.
+fn trusted(view: &State, vacancies: &Vacancies, signer: Option<&GroupId>) -> Vec<String> {
+    let mut groups: BTreeSet<&GroupId> = BTreeSet::new();
+    for node in vacancies.kept.keys().filter_map(|id| view.tree().get(id)) {
+        groups.extend(signer.into_iter().chain([&node.owner]));
+        groups.extend(node.row.custody.iter().flat_map(|custody| &custody.former));
+    }
+    groups.remove(view.group());
+    let line = |group: &GroupId| {
+        format!(
+            "the keys of region {group} count for it: if you had ended them, repeat `hanse region distrust {group}`"
+        )
+    };
+    groups.into_iter().map(line).collect()
 }
 
 /// Whether a workspace has been restored under its own id, from the backup with this mark.
@@ -553,6 +570,22 @@ mod tests {
         assert_eq!((first.uid().as_deref(), state.epoch(&old).0), (Some("uid-0"), 2));
         state.check();
         assert_eq!(restorer.plainly(file, "root:beside").await.unwrap()["kept"], false);
+    }
+
+    #[tokio::test]
+    async fn a_restore_names_the_other_region_whose_keys_count_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = backup(directory.path(), 1);
+        for (region, is_named) in [("eu", false), ("us", true)] {
+            let (home, old) = (group(region), cluster("old"));
+            create(&home, "root", "old", "old");
+            let content = Bytes::from_static(b"{}");
+            let deletion = Operation::UpdateWorkspace { id: old.clone(), version: 1, content, deleting: true };
+            let raising = Operation::RaiseFormat { to: hanse_store::format::NEWEST, roster: 0 };
+            home.apply(&[raising, deletion, Operation::FinishWorkspace { id: old }].map(txn));
+            let told = restorer(Arc::<MemoryHome>::clone(&home)).plainly(file.clone(), "root:old").await.unwrap();
+            assert_eq!(told["notes"].to_string().contains("hanse region distrust eu"), is_named, "{told}");
+        }
     }
 
     #[test]
