@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use hanse_store::format;
+use hanse_store::state::ROOT;
 
 use crate::config::names::with_names;
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
@@ -192,12 +193,15 @@ impl Findings {
         let trees = region.daemons.iter().filter_map(|daemon| Some((daemon.applied, daemon.tree.as_ref()?)));
         let (newest, name) = (trees.max_by_key(|(applied, _)| *applied), &region.region);
         for id in newest.iter().flat_map(|(_, tree)| &tree.parcels) {
+            // `root` has no backup of its own.
+            let (first, to) =
+                if id == ROOT { ("save it with `hanse backup region`,", "") } else { ("save", " --to FILE") };
             self.warning(
                 format!("region {name}"),
                 format!(
                     "it keeps a parcel of workspace {id}, which has moved away: it may be the only copy of the objects"
                 ),
-                &format!("save and drop it: hanse backup parcel {id} --region {name} --to FILE --drop"),
+                &format!("{first} and drop it: hanse backup parcel {id} --region {name}{to} --drop"),
             );
         }
     }
@@ -670,6 +674,15 @@ mod tests {
     #[test]
     fn where_all_is_well_nothing_is_said() {
         check(|_| {}, &[]);
+    }
+
+    #[test]
+    fn the_parcel_of_root_is_dropped_without_a_file() {
+        let parcels = vec!["shop".to_owned(), "root".to_owned()];
+        let found = found(|regions| regions[1].daemons[0].tree.as_mut().unwrap().parcels = parcels);
+        for command in ["parcel shop --region us --to FILE --drop", "parcel root --region us --drop"] {
+            assert!(found.iter().any(|one| one.remedy.ends_with(command)), "{command}");
+        }
     }
 
     #[test]
