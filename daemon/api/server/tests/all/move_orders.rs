@@ -1,5 +1,6 @@
 //! Who may begin, see and cancel a move between regions, and when it is refused. Nothing here runs the move.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use hanse_runner::reconciler::Reconciler;
@@ -157,4 +158,16 @@ async fn an_administrators_migration_begins_a_move_and_its_deletion_cancels_it()
     drop(migrator.reconcile().await.unwrap());
     eu.get(&format!("{MIGRATIONS}/eu")).await.expect(404);
     assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Withdrawn");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_committed_order_is_reported_although_the_leader_is_lost_right_after() {
+    let all = upgraded().await;
+    let (eu, gate) = (&all[0], Arc::clone(&all[0].gate));
+    *eu.gate.afterwards.lock().unwrap() = Some(Box::new(move |_| gate.reads_fail.store(true, Ordering::Relaxed)));
+    eu.freeze();
+    assert_eq!(order(eu, "admin", ACME, "us").await.expect(200)["phase"], "Copying");
+    eu.gate.reads_fail.store(false, Ordering::Relaxed);
+    eu.freeze();
+    assert_eq!(eu.delete(&format!("{ACME}/move")).await.expect(200)["phase"], "Withdrawn");
 }

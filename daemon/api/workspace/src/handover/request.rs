@@ -117,12 +117,24 @@ impl MoveRequest<'_> {
             }
             _ => {}
         }
-        let mut report = report(&*home.read_linearizable().await?, id);
+        // 503 would tell that nothing has happened. The local replica may lack the step that was just committed.
+        let (mut report, may_lag) = match home.read_linearizable().await {
+            Ok(state) => (report(&state, id), false),
+            Err(_) if request.kind != RequestKind::Move(Verb::Get) => {
+                (report(&home.read_local(), id), !options.dry_run)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if may_lag && begun.is_none() && report["phase"] == "Copying" {
+            report["phase"] = json!("Withdrawn");
+        }
         if let Some((to, warnings)) = begun {
             let stays = to == *home.group();
             // The record of an earlier attempt says nothing about this one.
             if (stays || options.dry_run) && report["phase"] == "Withdrawn" {
                 (report["phase"], report["message"]) = (json!("Settled"), json!(""));
+            } else if may_lag && !stays {
+                (report["phase"], report["message"]) = (json!("Copying"), json!(""));
             }
             (report["to"], report["warnings"]) = (json!((!stays).then_some(to)), json!(warnings));
         }
