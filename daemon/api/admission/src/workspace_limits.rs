@@ -8,6 +8,7 @@ use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::attributes::Operation;
+use hanse_api_authz::rule::TENANCY;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX};
@@ -24,9 +25,16 @@ pub(crate) fn check(
     state: &State,
 ) -> Result<(), ApiError> {
     let Operation { object, old, .. } = operation;
+    // A move to another region is admitted as the creation of a child that is counted already.
+    let is_counted = old.is_null()
+        && context.kind.group == TENANCY
+        && context.kind.plural == "workspaces"
+        && state.tree().child(cluster, metadata::name(object)).is_some();
     // The LogicalCluster holds the limits.
-    let is_exempt =
-        object.is_null() || context.subresource == Subresource::Token || context.kind.group == "core.kcp.io";
+    let is_exempt = is_counted
+        || object.is_null()
+        || context.subresource == Subresource::Token
+        || context.kind.group == "core.kcp.io";
     let Some(stored) = logical_cluster::key(cluster).filter(|_| !is_exempt).and_then(|key| state.get(&key)) else {
         return Ok(());
     };

@@ -171,3 +171,10 @@ async fn a_committed_order_is_reported_although_the_leader_is_lost_right_after()
     eu.freeze();
     assert_eq!(eu.delete(&format!("{ACME}/move")).await.expect(200)["phase"], "Withdrawn");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_child_of_a_full_workspace_moves() {
+    let all = upgraded().await;
+    all[0].annotate(ACME, "core.kcp.io/max-total-objects", Some("1")).await;
+    order(&all[0], "alice", SHOP, "eu").await.expect(200);
+}
