@@ -28,7 +28,7 @@ const WAYS_IN: [(&str, &str); 4] = [
 ];
 
 /// In an inactive workspace, rejects all requests except those that kubectl needs to reactivate it and those that
-/// administrators need to revoke access.
+/// administrators need to revoke access, or to move it and its children.
 pub(super) fn check(
     home: &dyn Home,
     cluster: &ClusterId,
@@ -42,7 +42,7 @@ pub(super) fn check(
         _ if request.export.is_some() => false,
         RequestKind::Resource(path) if (&*path.group, &*path.resource) == ("core.kcp.io", "logicalclusters") => true,
         RequestKind::OpenApi(_) => true,
-        _ => user.is_administrator() && is_for_revoking(request),
+        _ => user.is_administrator() && (is_for_revoking(request) || super::authorization::is_question(request)),
     };
     if is_served { Ok(()) } else { Err(Action::of(request).refused(&user.name, MARKED_INACTIVE)) }
 }

@@ -9,7 +9,7 @@ use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use crate::fixture::{Region, Reply, apply, synchronize};
-use crate::tenants::{ACME, SHOP, WORKSPACES, settle, tenants};
+use crate::tenants::{ACME, SHOP, WORKSPACES, named, settle, tenants};
 
 fn upgrade(region: &Region) {
     apply(&region.home, vec![Operation::RaiseFormat { to: format::NEWEST, roster: 0 }]);
@@ -177,4 +177,17 @@ async fn the_child_of_a_full_workspace_moves() {
     let all = upgraded().await;
     all[0].annotate(ACME, "core.kcp.io/max-total-objects", Some("1")).await;
     order(&all[0], "alice", SHOP, "eu").await.expect(200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_administrators_move_the_children_of_an_inactive_workspace() {
+    let all = upgraded().await;
+    let (eu, near) = (&all[0], format!("{ACME}:near"));
+    eu.by("alice", &format!("POST {ACME}{WORKSPACES}"), &named("near")).await.expect(201);
+    eu.annotate(ACME, "core.kcp.io/inactive", Some("true")).await;
+    settle(&all).await;
+    for (child, to) in [(near.as_str(), "us"), (SHOP, "eu")] {
+        assert!(order(eu, "alice", child, to).await.failure(403).contains("marked inactive"));
+        order(eu, "admin", child, to).await.expect(200);
+    }
 }

@@ -70,6 +70,7 @@ pub async fn authorize(services: &Services, id: &ClusterId, request: &Request, u
     let in_parent = |rights: &Rights<'_>| {
         let may = |verb: &str, name: &str| rights.expect(&Action::new(verb, TENANCY, "workspaces", name));
         let (sees, moves) = (may("get", &name), may("delete", &name).and_then(|()| may("create", "")));
+        let moves = moves.and_then(|()| rights.expect_active(&Action::new("create", TENANCY, "workspaces", "")));
         match (sees, moves) {
             (_, Ok(())) => Ok(()),
             (Ok(()), Err(_)) if reads => Ok(()),
