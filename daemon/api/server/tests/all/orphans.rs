@@ -56,7 +56,7 @@ async fn the_owner_of_an_orphan_enters_moves_and_deletes_it_through_any_region()
         let late = format!("{former}{WORKSPACES}/late");
         let shown = at.get_by("alice", &late).await.expect(200);
         assert!(shown["status"]["conditions"].to_string().contains("ParentDeleted"), "{shown}");
-        for path in [format!("{former}:late{MAPS}"), format!("{former}/apis")] {
+        for path in [format!("{former}:late{MAPS}"), format!("{former}:late/move"), format!("{former}/apis")] {
             at.get_by("alice", &path).await.expect(200);
             at.get_by("bob", &path).await.failure(403);
         }

@@ -36,7 +36,7 @@ use serde_json::json;
 
 use crate::handover::order::{cancel, destination, order, report, selects, workspace};
 use crate::survival::{STANDBY, SURVIVES};
-use crate::{Sender, arrival};
+use crate::{Sender, arrival, orphan};
 
 /// The body of a POST.
 #[derive(Debug, Deserialize)]
@@ -79,6 +79,10 @@ pub async fn authorize(services: &Services, id: &ClusterId, request: &Request, u
         }
     };
     let Err(refusal) = services.policies.decide(&parent, user, in_parent).await else { return Ok(()) };
+    // `hanse ws move --to` finds an orphan's parent in the report.
+    if reads && Box::pin(orphan::owns(services, (&parent, name.as_str()), user)).await {
+        return Ok(());
+    }
     if refusal == refused(NO_ENTRY) && Rights::of(user, &services.policies.held(&state, id)).may_enter() {
         return Err(refused("a move takes `get`, `delete` and `create` on workspaces in the workspace's parent"));
     }
