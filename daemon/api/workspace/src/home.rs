@@ -25,8 +25,10 @@ use hanse_api_http::federation::envelope::forwarded_response;
 use hanse_api_http::federation::locate::{home_name, root, unburied};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::ApiError;
+use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::shard::{self, Capacity};
 use hanse_api_kinds::stored_object::{self, parsed};
+use hanse_api_publication::excerpt::scope;
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
 use hanse_api_verbs::response_format::ResponseFormat;
@@ -63,6 +65,12 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
                 let response = call.services.federation.forward(of_root, request).await?;
                 if response.status != StatusCode::OK.as_u16() || !merge::parent_known(call.home, &id).await {
                     return Ok(forwarded_response(response));
+                }
+                // The user's first watches would end with the move.
+                let has_room = shard::capacity(&state, call.home.group().as_str()) < Capacity::AtHardLimit;
+                if has_room && state.format() >= WITH_MOVES {
+                    let is_here = |now: &State| now.cluster(&id).is_some();
+                    Box::pin(merge::until(call.home, scope(LOGICAL_CLUSTERS, None), is_here)).await;
                 }
             }
             None if state.cluster(&root()).is_none() => {

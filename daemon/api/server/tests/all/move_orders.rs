@@ -9,6 +9,7 @@ use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use crate::fixture::{Region, Reply, apply, synchronize};
+use crate::relocation::drive;
 use crate::tenants::{ACME, SHOP, WORKSPACES, named, settle, tenants};
 
 fn upgrade(region: &Region) {
@@ -190,4 +191,13 @@ async fn only_administrators_move_the_children_of_an_inactive_workspace() {
         assert!(order(eu, "alice", child, to).await.failure(403).contains("marked inactive"));
         order(eu, "admin", child, to).await.expect(200);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_request_for_a_home_waits_for_its_arrival() {
+    let all = upgraded().await;
+    let home = format!("{WORKSPACES}/~");
+    let moving = Box::pin(drive(&all, async || synchronize(&all)));
+    let (reply, _) = tokio::join!(Box::pin(all[1].get_by("alice", &home)), moving);
+    assert_eq!(reply.expect(200)["metadata"]["labels"]["region"], "us");
 }
