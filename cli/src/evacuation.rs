@@ -187,6 +187,15 @@ impl Run<'_> {
 
     /// Offers a workspace to each target, the emptiest first. Unpins it only if none takes it as it is.
     fn relocate(&self, one: &Resident, progress: &Progress) -> Result<Value, ClientError> {
+        // Somebody else may have moved it since it was listed, or be moving it.
+        let found = self.asked.kube.get(&format!("/clusters/{}/move", one.id))?;
+        if found["region"] != self.asked.name {
+            return Ok(found);
+        }
+        if matches!(text(&found["phase"]), "Copying" | "Switching") {
+            let order = Order { kube: &self.asked.kube, id: &one.id, to: text(&found["to"]), unpin: false };
+            return order.wait(progress, &self.is_interrupted, &found);
+        }
         let mut ranked: Vec<(u64, String)> = self.tally().loads.iter().map(|(to, load)| (*load, to.clone())).collect();
         ranked.sort();
         let mut refusal = None;
