@@ -41,7 +41,7 @@ static STATUS: TypeDescriptor = TypeDescriptor {
     fields: &[
         field("phase", FieldKind::String, Presence::Optional, "Preparing, Migrating, Completed or Failed"),
         field("originShard", FieldKind::String, Presence::Optional, "the region that it leaves"),
-        field("entriesCopied", FieldKind::Int64, Presence::Optional, "not set by this server"),
+        field("entriesCopied", FieldKind::Int64, Presence::Optional, "the objects that have moved; set at the end"),
         field("dumpContinue", FieldKind::String, Presence::Optional, "not set by this server"),
         field(
             "conditions",

@@ -197,7 +197,10 @@ async fn serve(services: &Services, Question { id, to, deed }: &Question) -> Res
         }
         Deed::Look => {}
     }
-    Ok(report(&*home.read_linearizable().await?, id))
+    let state = home.read_linearizable().await?;
+    let mut told = report(&state, id);
+    told["objects"] = json!(state.moving_objects(id));
+    Ok(told)
 }
 
 /// The region of `spec.destinationShard`.
@@ -226,7 +229,12 @@ fn advance(migration: &mut Value, told: &Result<Value, Failure>, to: &str, now: 
                 status["originShard"] = report["region"].clone();
                 ("Migrating", 2, text(&report["message"]))
             }
-            _ if report["region"] == to => ("Completed", CONDITIONS.len(), ""),
+            _ if report["region"] == to => {
+                if begun > 0 {
+                    status["entriesCopied"] = report["objects"].clone();
+                }
+                ("Completed", CONDITIONS.len(), "")
+            }
             "Withdrawn" => ("Failed", begun, text(&report["message"])),
             _ => ("Failed", begun, "the move has ended in another region"),
         },
@@ -259,7 +267,7 @@ mod tests {
             (Err((503, "away".to_owned())), "Preparing", "OriginReady False"),
             (Ok(json!({"phase": "Copying", "region": "eu", "to": "us"})), "Migrating", "DataCopied False"),
             (Err((503, "away".to_owned())), "Migrating", "DataCopied False"),
-            (Ok(json!({"phase": "Settled", "region": "us"})), "Completed", "Completed True"),
+            (Ok(json!({"phase": "Settled", "region": "us", "objects": 7})), "Completed", "Completed True"),
         ] {
             advance(&mut migration, &told, "us", "now");
             let newest = migration["status"]["conditions"].as_array().unwrap().last().unwrap();
@@ -267,5 +275,6 @@ mod tests {
             assert_eq!(format!("{} {}", newest["type"], newest["status"]).replace('"', ""), last);
         }
         assert_eq!(migration["status"]["originShard"], "eu");
+        assert_eq!(migration["status"]["entriesCopied"], 7);
     }
 }
