@@ -27,7 +27,7 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
         ("core.kcp.io", "shards") => of_shard(context, object, old),
         ("core.kcp.io", "logicalclusters") if !old.is_null() => of_logical_cluster(context, object, old),
         (TENANCY, "workspacetypes") => of_type(context, object),
-        ("migration.kcp.io", "logicalclustermigrations") => of_migration(context, object, old),
+        ("migration.kcp.io", "logicalclustermigrations") => of_migration(context, object),
         _ => Ok(()),
     }
 }
@@ -67,11 +67,9 @@ fn invalid(context: &Context<'_>, object: &Value, cause: Cause) -> ApiError {
 }
 
 /// A migration moves any workspace, so no role of a tenant may be enough to write one.
-fn of_migration(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
-    let in_root = context.cluster.is_some_and(|cluster| cluster.as_str() == ROOT);
-    let is_allowed = if in_root { context.user.is_administrator() } else { !old.is_null() };
-    let why = "only administrators write LogicalClusterMigrations, and only in root: type `hanse ws move`";
-    if is_allowed { Ok(()) } else { Err(forbidden(context, object, why)) }
+fn of_migration(context: &Context<'_>, object: &Value) -> Result<(), ApiError> {
+    let why = "only administrators write LogicalClusterMigrations: type `hanse ws move`";
+    if context.user.is_administrator() { Ok(()) } else { Err(forbidden(context, object, why)) }
 }
 
 fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {

@@ -101,6 +101,10 @@ impl Admission {
         context: &Context<'_>,
         operation: &mut Operation,
     ) -> Result<Option<Vec<String>>, ApiError> {
+        // A tenant's policy could turn an administrator's migration against any workspace.
+        if context.kind.group == "migration.kcp.io" {
+            return Ok(None);
+        }
         let state = context.home.read_local();
         let mut warnings: Option<Vec<String>> = None;
         for origin in origins(context, &state, &MUTATING) {

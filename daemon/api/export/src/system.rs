@@ -21,6 +21,9 @@ use hanse_api_kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_publication::excerpt::EXPORTS;
 
+/// A built-in export that no workspace binds by default. Its kind is served without a binding, too.
+const MIGRATION: &str = "migration.kcp.io";
+
 /// The state for a read of this kind, with the synthesized objects added.
 pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
     let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
@@ -28,9 +31,9 @@ pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc
         return state;
     };
     let (resource, since) = (kind.storage_name(), metadata::text(&description, "creationTimestamp"));
-    let implied = SYSTEM_EXPORTS.into_iter().filter_map(|name| {
+    let implied = SYSTEM_EXPORTS.into_iter().chain([MIGRATION]).filter_map(|name| {
         let (mut object, conditions): (_, &[&str]) = match &*resource {
-            BINDINGS => {
+            BINDINGS if name != MIGRATION => {
                 (binding(cluster, name), &["Ready", "APIExportValid", "BindingUpToDate", "InitialBindingCompleted"])
             }
             EXPORTS if cluster.as_str() == ROOT => (with_resources(export(name)), &["IdentityValid"]),
@@ -51,7 +54,7 @@ pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc
 
 /// Whether `name` is one of the built-in exports and `cluster` is `root`.
 pub fn is_export(cluster: &ClusterId, name: &str) -> bool {
-    cluster.as_str() == ROOT && SYSTEM_EXPORTS.contains(&name)
+    cluster.as_str() == ROOT && (SYSTEM_EXPORTS.contains(&name) || name == MIGRATION)
 }
 
 pub(super) fn export(name: &str) -> Value {

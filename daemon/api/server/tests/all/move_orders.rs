@@ -9,8 +9,10 @@ use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use crate::fixture::{Region, Reply, apply, synchronize};
-use crate::relocation::drive;
-use crate::tenants::{ACME, SHOP, WORKSPACES, named, settle, tenants};
+use crate::relocation::{drive, exchange};
+use crate::tenants::{ACME, GLOBEX, SHOP, WORKSPACES, named, settle, tenants};
+
+const MIGRATIONS: &str = "/apis/migration.kcp.io/v1alpha1/logicalclustermigrations";
 
 fn upgrade(region: &Region) {
     apply(&region.home, vec![Operation::RaiseFormat { to: format::NEWEST, roster: 0 }]);
@@ -136,7 +138,6 @@ async fn a_policy_of_the_parent_forbids_a_region_from_another_one() {
 
 #[tokio::test(start_paused = true)]
 async fn an_administrators_migration_begins_a_move_and_its_deletion_cancels_it() {
-    const MIGRATIONS: &str = "/apis/migration.kcp.io/v1alpha1/logicalclustermigrations";
     let all = upgraded().await;
     let (eu, mut migrator) = (&all[0], all[0].api.migration_reconciler());
     let id = eu.id(SHOP).await;
@@ -159,6 +160,65 @@ async fn an_administrators_migration_begins_a_move_and_its_deletion_cancels_it()
     drop(migrator.reconcile().await.unwrap());
     eu.get(&format!("{MIGRATIONS}/eu")).await.expect(404);
     assert_eq!(eu.get(&format!("{SHOP}/move")).await.expect(200)["phase"], "Withdrawn");
+}
+
+/// Creates a migration in `holder`, and returns its path.
+async fn migrate(region: &Region, holder: &str, name: &str, cluster: &str, to: &str) -> String {
+    let spec = json!({"logicalCluster": region.id(cluster).await, "destinationShard": to});
+    region.post(&format!("{holder}{MIGRATIONS}"), &json!({"metadata": {"name": name}, "spec": spec})).await.expect(201);
+    format!("{holder}{MIGRATIONS}/{name}")
+}
+
+/// Runs the region's reconciler of migrations for a few rounds, and returns the status of one.
+async fn reconciled(region: &Region, path: &str) -> Value {
+    let mut migrator = region.api.migration_reconciler();
+    for _ in 0..6 {
+        drop(migrator.reconcile().await.unwrap());
+    }
+    region.get(path).await.expect(200)["status"].clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_migration_outside_the_region_of_root_moves_only_workspaces_of_its_region() {
+    let all = upgraded().await;
+    let us = &all[1];
+    let reference = json!({"export": {"path": "root", "name": "migration.kcp.io"}});
+    let binding = json!({"metadata": {"name": "migration"}, "spec": {"reference": reference}});
+    let bound = us.post(&format!("{GLOBEX}/apis/apis.kcp.io/v1alpha2/apibindings"), &binding).await.expect(201);
+    assert_eq!(bound["status"]["phase"], "Bound");
+    let foreign = Box::pin(migrate(us, GLOBEX, "foreign", ACME, "us")).await;
+    let status = Box::pin(reconciled(us, &foreign)).await;
+    assert_eq!(status["phase"], "Failed");
+    assert!(status["conditions"][0]["message"].as_str().unwrap().contains("cannot order a move in region eu"));
+    let own = Box::pin(migrate(us, GLOBEX, "own", SHOP, "eu")).await;
+    assert_eq!(Box::pin(reconciled(us, &own)).await["phase"], "Migrating");
+    us.by("bob", &format!("PATCH {own}"), &json!({"metadata": {"labels": {"a": "b"}}})).await.expect(403);
+    assert_eq!(Box::pin(drive(&all, async || exchange(&all).await)).await, None);
+    assert_eq!(Box::pin(reconciled(us, &own)).await["phase"], "Completed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_migration_that_arrives_with_its_workspace_orders_nothing() {
+    let all = upgraded().await;
+    let path = Box::pin(migrate(&all[1], SHOP, "sent", ACME, "us")).await;
+    order(&all[0], "admin", SHOP, "eu").await.expect(200);
+    assert_eq!(Box::pin(drive(&all, async || exchange(&all).await)).await, None);
+    let status = Box::pin(reconciled(&all[0], &path)).await;
+    assert_eq!(status["phase"], "Failed");
+    assert!(status["conditions"][0]["message"].as_str().unwrap().contains("create it again"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn migrations_that_wait_do_not_block_later_ones() {
+    let all = upgraded().await;
+    let eu = &all[0];
+    for number in 0..64 {
+        Box::pin(migrate(eu, ACME, &format!("early-{number}"), ACME, "us")).await;
+    }
+    let late = Box::pin(migrate(eu, ACME, "late", ACME, "eu")).await;
+    all[1].link.cut.store(true, Ordering::Relaxed);
+    assert_eq!(Box::pin(reconciled(eu, &late)).await["phase"], "Completed");
+    assert_eq!(eu.get(&format!("{ACME}{MIGRATIONS}/early-0")).await.expect(200)["status"]["phase"], "Preparing");
 }
 
 #[tokio::test(start_paused = true)]

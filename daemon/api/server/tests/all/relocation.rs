@@ -49,7 +49,7 @@ pub(crate) async fn drive(all: &[Region], between: impl AsyncFn()) -> Option<Str
     Some(waits.unwrap_or_else(|| format!("{:?}", records().collect::<Vec<_>>())))
 }
 
-async fn exchange(all: &[Region]) {
+pub(crate) async fn exchange(all: &[Region]) {
     synchronize(all);
     publish(all).await;
 }

@@ -1,7 +1,8 @@
-//! Drives moves from kcp's LogicalClusterMigrations in `root`, which only administrators write.
+//! Drives moves from kcp's LogicalClusterMigrations, which only administrators write.
 //!
-//! The leader of `root`'s region orders each move at the workspace's home, and asks there until it has ended. A finalizer
-//! holds an object while its move may be under way, so that its deletion cancels the move.
+//! The leader of the region that has the object orders the move at the workspace's home, and asks there until it has
+//! ended. A home obeys only itself and the region of `root`. A finalizer holds an object while its move may be under way,
+//! so that its deletion cancels the move.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use hanse_api_http::federation::locate::root;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
-use hanse_api_kinds::stored_object::{self, parsed};
+use hanse_api_kinds::stored_object::{self, parsed, set_annotation};
 use hanse_api_publication::excerpt::scope;
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_base::net::BoxFuture;
@@ -26,6 +27,7 @@ use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
+use hanse_store::object::Draft;
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Precondition, Txn};
 use http_body_util::{BodyExt, Limited};
@@ -35,11 +37,13 @@ use tokio::time::timeout;
 
 use crate::handover::order::{cancel, destination, order, report};
 
-/// The path at which a workspace's home takes the requests of `root`'s region. The listener does not serve it to clients.
+/// The path at which a workspace's home takes the requests of other regions. The listener does not serve it to clients.
 pub const TARGET: &str = "/tree/v1/migration";
 const MIGRATIONS: &str = "logicalclustermigrations.migration.kcp.io";
 const FINALIZER: &str = "hanse.dev/migration";
-/// The most migrations that are looked after at a time. The others wait.
+/// The annotation of a migration that another region has sent with its workspace. Such a migration orders nothing.
+const MOVED_IN: &str = "hanse.dev/moved-in";
+/// The most migrations that are looked after at a time. If there are more, they take turns.
 const ACTIVE_MAX: usize = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 const CALL_MAX: Duration = Duration::from_secs(10);
@@ -68,13 +72,15 @@ type Failure = (u16, String);
 /// The reconciler of LogicalClusterMigrations.
 pub struct Migrator {
     services: Arc<Services>,
+    /// The position, among the unfinished migrations, at which the next round begins.
+    turn: usize,
 }
 
 impl Migrator {
     /// Creates the reconciler for one term.
     #[must_use]
     pub fn new(services: Arc<Services>) -> Self {
-        Self { services }
+        Self { services, turn: 0 }
     }
 
     /// Takes one step with one migration, and stores the result.
@@ -119,10 +125,24 @@ impl Migrator {
         let id = ClusterId::new(id).ok().ok_or_else(unknown)?;
         let home = state.home_of(&id).ok_or_else(unknown)?;
         let to = GroupId::new(to).ok().ok_or_else(|| (400, format!("there is no region {to}")))?;
-        let question = Question { id, to, deed };
+        let Some(why) = obstacle(state, migration, home).filter(|_| deed != Deed::Look) else {
+            return self.call(state, home, &Question { id, to, deed }).await;
+        };
+        if deed == Deed::Begin {
+            // The move may have begun while this migration could still order it.
+            let region = json!(to);
+            let told = self.call(state, home, &Question { id, to, deed: Deed::Look }).await?;
+            if told["region"] == region || told["to"] == region && told["phase"] != "Withdrawn" {
+                return Ok(told);
+            }
+        }
+        Err((403, why))
+    }
+
+    async fn call(&self, state: &State, home: &GroupId, question: &Question) -> Result<Value, Failure> {
         let failed = |error: ApiError| (error.code(), error.message());
         if home == state.group() {
-            return Box::pin(serve(&self.services, &question)).await.map_err(failed);
+            return Box::pin(serve(&self.services, question)).await.map_err(failed);
         }
         let calling = async {
             let request = ForwardedRequest::internal(TARGET, json!(question).to_string());
@@ -145,21 +165,29 @@ impl Reconciler for Migrator {
 
     fn reconcile(&mut self) -> BoxFuture<'_, Result<Wake, ReconcileError>> {
         Box::pin(async move {
-            let (state, root) = (self.services.federation.local().read_local(), root());
-            let (all, mut steps) = (scope(MIGRATIONS, Some(&root)), Vec::new());
+            let (state, all) = (self.services.federation.local().read_local(), scope(MIGRATIONS, None));
+            let (mut active, mut in_transit) = (Vec::new(), Vec::new());
             for (key, stored) in state.list(&all, None) {
-                if state.cluster(&root).is_none() || steps.len() == ACTIVE_MAX {
-                    break;
-                }
-                let object = parsed(&stored.bytes()).unwrap_or_default();
-                if is_held(&object) || !has_ended(&object) && !stored.deleting() {
-                    steps.push(Box::pin(self.step(&state, key.clone(), stored.revision(), object)));
+                let (cluster, object) = (key.cluster(), parsed(&stored.bytes()).unwrap_or_default());
+                if state.cluster(&cluster).is_none() {
+                    in_transit.push(cluster);
+                } else if is_held(&object) || !has_ended(&object) && !stored.deleting() {
+                    active.push((key.clone(), stored.revision(), object));
                 }
             }
-            if steps.is_empty() {
-                // The LogicalCluster is added when `root` arrives here.
-                let scopes = vec![all, scope(LOGICAL_CLUSTERS, Some(&root))];
+            if active.is_empty() {
+                // The LogicalCluster is added when a workspace arrives here.
+                in_transit.dedup();
+                let arrivals = in_transit.iter().map(|cluster| scope(LOGICAL_CLUSTERS, Some(cluster)));
+                let scopes = arrivals.chain([all]).collect();
                 return Ok(Wake { changes: Some(Changes::In(scopes, state.revision())), ..Wake::default() });
+            }
+            let first = self.turn % active.len();
+            self.turn = first + ACTIVE_MAX;
+            active.rotate_left(first);
+            let mut steps = Vec::new();
+            for (key, revision, object) in active.into_iter().take(ACTIVE_MAX) {
+                steps.push(Box::pin(self.step(&state, key, revision, object)));
             }
             match join_all(steps).await.into_iter().find_map(Result::err) {
                 Some(failure) => Err(ReconcileError::Failed(failure.message())),
@@ -173,7 +201,7 @@ impl Reconciler for Migrator {
 pub async fn respond(services: &Services, from: &GroupId, body: &[u8]) -> ForwardedResponse {
     let is_believed = services.federation.local().read_local().owner_of_root() == Some(from);
     let served = match serde_json::from_slice::<Question>(body) {
-        Ok(question) if is_believed => Box::pin(serve(services, &question)).await,
+        Ok(question) if is_believed || question.deed == Deed::Look => Box::pin(serve(services, &question)).await,
         Ok(_) => Err(ApiError::Unavailable(format!("region {from} is not known as the home of root"))),
         Err(error) => Err(ApiError::BadRequest(error.to_string())),
     };
@@ -201,6 +229,36 @@ async fn serve(services: &Services, Question { id, to, deed }: &Question) -> Res
     let mut told = report(&state, id);
     told["objects"] = json!(state.moving_objects(id));
     Ok(told)
+}
+
+/// Marks the migrations among the objects that another region sends with a workspace other than `root`. That region
+/// could have made them up, to have this one order moves.
+pub(super) fn mark_moved_in(id: &ClusterId, objects: &mut [(Key, Option<Draft>)]) -> Result<(), ApiError> {
+    let migrations = objects.iter_mut().filter(|(key, _)| id.as_str() != ROOT && key.resource().ends_with(MIGRATIONS));
+    for draft in migrations.filter_map(|(_, draft)| draft.as_mut()) {
+        let object = parsed(&draft.bytes).ok().filter(|object| {
+            let annotations = &object["metadata"]["annotations"];
+            object["metadata"].is_object() && (annotations.is_null() || annotations.is_object())
+        });
+        let mut object =
+            object.ok_or_else(|| ApiError::BadRequest("a LogicalClusterMigration cannot be read".to_owned()))?;
+        set_annotation(&mut object, MOVED_IN, "true");
+        *draft = stored_object::draft(&object)?;
+    }
+    Ok(())
+}
+
+/// Why a migration can neither begin nor cancel the move of a workspace of `home`.
+fn obstacle(state: &State, migration: &Value, home: &GroupId) -> Option<String> {
+    if metadata::annotation(migration, MOVED_IN).is_some() {
+        return Some("this object has moved to another region with its workspace: create it again".to_owned());
+    }
+    let own = state.group();
+    (home != own && state.cluster(&root()).is_none()).then(|| {
+        format!(
+            "region {own} cannot order a move in region {home}: create this object in root, or in a workspace of {home}"
+        )
+    })
 }
 
 /// The region of `spec.destinationShard`.

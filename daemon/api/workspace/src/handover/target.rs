@@ -14,6 +14,7 @@ use hanse_store::transit::{Phase, Transit};
 use hanse_store::txn::{Outcome, Precondition, Refusal};
 
 use crate::handover::Standing;
+use crate::handover::migration::mark_moved_in;
 
 /// The response at [`TARGET`](super::TARGET).
 pub async fn respond(services: &Services, from: &GroupId, body: &[u8]) -> ForwardedResponse {
@@ -40,7 +41,10 @@ async fn serve(services: &Services, from: &GroupId, body: &[u8]) -> Result<Stand
     let is_receiving = matches!(state.transit(&id), Some(Transit { phase: Phase::Receiving { .. }, .. }));
     let (step, preconditions) = match step {
         Some(step @ Step::Expect(_)) if state.epoch(&id) <= epoch => (step, Vec::new()),
-        Some(step @ Step::Receive(_)) => (step, follows),
+        Some(Step::Receive(mut page)) => {
+            mark_moved_in(&id, &mut page.objects)?;
+            (Step::Receive(page), follows)
+        }
         Some(Step::Drop) if is_receiving && standing(&state, &id).record == after => (Step::Drop, follows),
         None | Some(Step::Expect(_) | Step::Drop) => return Ok(standing(&state, &id)),
         Some(_) => return Err(ApiError::BadRequest("a source cannot ask for this step".to_owned())),
