@@ -202,7 +202,7 @@ impl Run<'_> {
         for unpin in [false, true].into_iter().filter(|unpin| !unpin || self.asked.unpin) {
             for (_, to) in &ranked {
                 let order = Order { kube: &self.asked.kube, id: &one.id, to, unpin };
-                match order.begin(progress, &self.is_interrupted) {
+                match order.begin() {
                     Ok(begun) => {
                         *self.tally().loads.entry(to.clone()).or_default() += 1;
                         return order.wait(progress, &self.is_interrupted, &begun);

@@ -80,8 +80,8 @@ pub(crate) struct Order<'a> {
 
 impl Order<'_> {
     /// Begins the move, and returns the server's report.
-    pub(crate) fn begin(&self, progress: &Progress, is_interrupted: &AtomicBool) -> Result<Value, ClientError> {
-        Batch { asked: &self.asked(), kube: self.kube, progress, is_interrupted }.begin(&self.url())
+    pub(crate) fn begin(&self) -> Result<Value, ClientError> {
+        self.asked().begin(self.kube, &self.url(), false)
     }
 
     /// Follows the move to its end, and returns the last report with the warnings of the first.
@@ -115,6 +115,10 @@ impl Relocation {
         let mut top = Workspace { path: text(&found["path"]).to_owned(), id: text(&found["id"]).to_owned() };
         let (mut reports, mut said, mut failures) = (Vec::new(), Vec::new(), Vec::new());
         if let Some(to) = &self.to {
+            if !self.dry_run && (self.region.is_some() || self.survives.is_some()) {
+                // A move that is refused must not leave the new path behind.
+                self.begin(kube, &format!("/clusters/{}/move", top.id), true)?;
+            }
             let path = self.rename(kube, &found, to)?;
             said.push(format!("{} {} {path}", top.path, if self.dry_run { "can become" } else { "is now" }));
             if !self.dry_run {
@@ -160,14 +164,37 @@ impl Relocation {
             return Err(ClientError::Refused(format!("give the whole new path, such as :{path}:NAME")));
         };
         if found["path"] != path {
-            let url = format!("{}/{}/move{}", siblings(found)?, text(&found["name"]), self.query());
+            let url = format!("{}/{}/move{}", siblings(found)?, text(&found["name"]), query(self.dry_run));
             kube.post(&url, &json!({"parent": parent, "name": name}))?;
         }
         Ok(path)
     }
 
-    fn query(&self) -> &'static str {
-        if self.dry_run { "?dryRun=All" } else { "" }
+    /// The server checks the selector last, so a workspace is not unpinned for a move that fails for another reason.
+    fn begin(&self, kube: &Kube, url: &str, dry_run: bool) -> Result<Value, ClientError> {
+        let survives = self.survives.map(|survives| match survives {
+            Survives::Zone => "zone",
+            Survives::Standby => "standby",
+            Survives::Region => "region",
+        });
+        let wish = json!({"region": self.region, "survives": survives});
+        let post = || kube.post(&format!("{url}{}", query(dry_run)), &wish);
+        match post() {
+            Err(ClientError::Status { reason, .. }) if reason == "Pinned" && self.unpin => {}
+            begun => return begun,
+        }
+        let mut found = kube.get(url)?;
+        if dry_run {
+            found["to"] = json!(self.region.as_deref().unwrap_or("(chosen when it is unpinned)"));
+            return Ok(found);
+        }
+        let siblings = siblings(&found)?;
+        let mut object = kube.get(&format!("{siblings}/{}", text(&found["name"])))?;
+        if let Some(spec) = object["spec"].as_object_mut() {
+            spec.remove("location");
+        }
+        kube.store(&siblings, &object)?;
+        post()
     }
 
     fn sentence(&self, report: &Value) -> String {
@@ -213,9 +240,9 @@ impl Batch<'_> {
         }
         let url = format!("/clusters/{}/move", workspace.id);
         if self.asked.cancel {
-            return self.kube.delete(&format!("{url}{}", self.asked.query()));
+            return self.kube.delete(&format!("{url}{}", query(self.asked.dry_run)));
         }
-        let begun = self.begin(&url)?;
+        let begun = self.asked.begin(self.kube, &url, self.asked.dry_run)?;
         for warning in begun["warnings"].as_array().into_iter().flatten() {
             self.progress.say(&format!("Warning: {}: {}", workspace.path, text(warning)));
         }
@@ -225,33 +252,6 @@ impl Batch<'_> {
         let mut report = self.wait(&url, &begun)?;
         report["warnings"] = begun["warnings"].clone();
         Ok(report)
-    }
-
-    /// The server checks the selector last, so a workspace is not unpinned for a move that fails for another reason.
-    fn begin(&self, url: &str) -> Result<Value, ClientError> {
-        let survives = self.asked.survives.map(|survives| match survives {
-            Survives::Zone => "zone",
-            Survives::Standby => "standby",
-            Survives::Region => "region",
-        });
-        let wish = json!({"region": self.asked.region, "survives": survives});
-        let post = || self.kube.post(&format!("{url}{}", self.asked.query()), &wish);
-        match post() {
-            Err(ClientError::Status { reason, .. }) if reason == "Pinned" && self.asked.unpin => {}
-            begun => return begun,
-        }
-        let mut found = self.kube.get(url)?;
-        if self.asked.dry_run {
-            found["to"] = json!(self.asked.region.as_deref().unwrap_or("(chosen when it is unpinned)"));
-            return Ok(found);
-        }
-        let siblings = siblings(&found)?;
-        let mut object = self.kube.get(&format!("{siblings}/{}", text(&found["name"])))?;
-        if let Some(spec) = object["spec"].as_object_mut() {
-            spec.remove("location");
-        }
-        self.kube.store(&siblings, &object)?;
-        post()
     }
 
     /// Follows a move to its end. Cancels it after Ctrl-C, if that is still possible.
@@ -281,6 +281,10 @@ impl Batch<'_> {
             }
         }
     }
+}
+
+fn query(dry_run: bool) -> &'static str {
+    if dry_run { "?dryRun=All" } else { "" }
 }
 
 /// Whether a move has ended in its target. An error if it has ended elsewhere.
@@ -349,9 +353,76 @@ pub(crate) fn catch_interrupts() -> std::io::Result<Arc<AtomicBool>> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::TcpListener;
+    use std::sync::{Arc, Mutex};
 
-    use super::has_arrived;
+    use clap::Parser;
+    use serde_json::{Value, json};
+
+    use super::{Relocation, has_arrived};
+    use crate::kube::Kube;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        kube: Kube,
+        #[command(flatten)]
+        asked: Relocation,
+    }
+
+    /// Runs a command that fails against a server with these responses. Returns the error, and each request's method,
+    /// path and body.
+    fn failing(flags: &str, responses: Vec<Value>) -> (String, Vec<(String, Value)>) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = json!({
+            "current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "c"}}],
+            "clusters": [{"name": "c", "cluster": {"server": format!("http://{}", listener.local_addr().unwrap())}}],
+        });
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), config.to_string()).unwrap();
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let log = Arc::clone(&requests);
+        std::thread::spawn(move || {
+            for response in responses {
+                let mut stream = BufReader::new(listener.accept().unwrap().0);
+                let lines = stream.by_ref().lines().map(Result::unwrap);
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+                let mut body = vec![0; length.map_or(0, |length| length.parse().unwrap())];
+                stream.read_exact(&mut body).unwrap();
+                let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+                log.lock().unwrap().push((head[0].replace(" HTTP/1.1", ""), body));
+                let (code, text) = (response["code"].as_u64().unwrap_or(200), response.to_string());
+                let whole =
+                    format!("HTTP/1.1 {code} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{text}", text.len());
+                stream.get_mut().write_all(whole.as_bytes()).unwrap();
+            }
+        });
+        let words = ["move", ":root:shop", "--kubeconfig", file.path().to_str().unwrap()];
+        let line = Line::parse_from(words.into_iter().chain(flags.split(' ')));
+        let error = line.asked.run(&line.kube, false).unwrap_err().to_string();
+        let seen = requests.lock().unwrap().clone();
+        (error, seen)
+    }
+
+    fn report(phase: &str) -> Value {
+        json!({
+            "id": "abc", "path": "root:shop", "parent": "root", "name": "shop", "region": "eu", "to": "us",
+            "phase": phase, "message": "no room",
+        })
+    }
+
+    fn refusal(reason: &str) -> Value {
+        json!({"kind": "Status", "code": 409, "reason": reason, "message": reason})
+    }
+
+    #[test]
+    fn a_workspace_whose_move_is_refused_keeps_its_path() {
+        let (error, seen) = failing("--to :root:store --region us", vec![report("Settled"), refusal("Pinned")]);
+        assert_eq!(error, "Pinned");
+        assert_eq!(seen[1].0, "POST /clusters/abc/move?dryRun=All");
+    }
 
     #[test]
     fn only_a_workspace_that_is_settled_in_the_target_has_arrived() {
