@@ -79,6 +79,11 @@ impl Kube {
         self.send(Method::POST, path, body)
     }
 
+    /// PUT.
+    pub(crate) fn put(&self, path: &str, body: &Value) -> Result<Value, ClientError> {
+        self.send(Method::PUT, path, body)
+    }
+
     /// PUT of an object that was read from a collection, or POST of a new one.
     pub(crate) fn store(&self, collection: &str, object: &Value) -> Result<Value, ClientError> {
         if object["metadata"]["resourceVersion"].is_null() {

@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::Survives;
 use super::progress::Progress;
 use crate::client::ClientError;
-use crate::kube::Kube;
+use crate::kube::{Kube, unless};
 use crate::output::{self, lines};
 use crate::workspace_path::{WORKSPACES, resolve};
 
@@ -23,6 +23,10 @@ const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// The command stops waiting for a move of which it has heard nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The field that the command adds to the first report of a move: the `location` that it has removed, and the `region`.
+const PIN: &str = "pin";
+/// The most attempts to put a location back. A write of the Workspace can conflict.
+const WRITES_MAX: usize = 5;
 
 #[derive(Debug, Default, Args)]
 #[command(after_help = "Examples:
@@ -164,7 +168,7 @@ impl Relocation {
             return Err(ClientError::Refused(format!("give the whole new path, such as :{path}:NAME")));
         };
         if found["path"] != path {
-            let url = format!("{}/{}/move{}", siblings(found)?, text(&found["name"]), query(self.dry_run));
+            let url = format!("{}/move{}", workspace_url(found)?, query(self.dry_run));
             kube.post(&url, &json!({"parent": parent, "name": name}))?;
         }
         Ok(path)
@@ -184,17 +188,20 @@ impl Relocation {
             begun => return begun,
         }
         let mut found = kube.get(url)?;
+        let path = workspace_url(&found)?;
+        let mut object = kube.get(&path)?;
+        let location = object["spec"].as_object_mut().and_then(|spec| spec.remove("location"));
+        kube.put(&format!("{path}{}", query(dry_run)), &object)?;
         if dry_run {
             found["to"] = json!(self.region.as_deref().unwrap_or("(chosen when it is unpinned)"));
             return Ok(found);
         }
-        let siblings = siblings(&found)?;
-        let mut object = kube.get(&format!("{siblings}/{}", text(&found["name"])))?;
-        if let Some(spec) = object["spec"].as_object_mut() {
-            spec.remove("location");
+        let pin = json!({"region": found["region"], "location": location});
+        let mut begun = post().map_err(|error| repinned(kube, url, &pin, error))?;
+        if !begun["to"].is_null() {
+            begun[PIN] = pin;
         }
-        kube.store(&siblings, &object)?;
-        post()
+        Ok(begun)
     }
 
     fn sentence(&self, report: &Value) -> String {
@@ -254,8 +261,13 @@ impl Batch<'_> {
         Ok(report)
     }
 
-    /// Follows a move to its end. Cancels it after Ctrl-C, if that is still possible.
+    /// Follows a move to its end. If it fails, pins the workspace again.
     fn wait(&self, url: &str, begun: &Value) -> Result<Value, ClientError> {
+        self.follow(url, begun).map_err(|error| repinned(self.kube, url, &begun[PIN], error))
+    }
+
+    /// Cancels the move after Ctrl-C, if that is still possible.
+    fn follow(&self, url: &str, begun: &Value) -> Result<Value, ClientError> {
         let (mut pause, mut heard, mut is_too_late) = (PAUSE_MIN, Instant::now(), false);
         loop {
             std::thread::sleep(pause);
@@ -283,6 +295,41 @@ impl Batch<'_> {
     }
 }
 
+/// Puts back the location that was removed for a failed move, if any. Returns the move's error, which shows the location
+/// if it stays removed.
+fn repinned(kube: &Kube, url: &str, pin: &Value, error: ClientError) -> ClientError {
+    let location = &pin["location"];
+    if location.is_null() {
+        return error;
+    }
+    match repin(kube, url, pin) {
+        Ok(()) => error,
+        Err(why) => ClientError::Refused(format!(
+            "{error}; it is still unpinned ({why}): to pin it again, set spec.location of its Workspace to {location}"
+        )),
+    }
+}
+
+fn repin(kube: &Kube, url: &str, pin: &Value) -> Result<(), ClientError> {
+    let found = kube.get(url)?;
+    if found["region"] != pin["region"] || matches!(text(&found["phase"]), "Copying" | "Switching") {
+        return Err(ClientError::Refused("it has moved, or is moving".to_owned()));
+    }
+    let path = workspace_url(&found)?;
+    for _ in 0..WRITES_MAX {
+        let mut object = kube.get(&path)?;
+        // Somebody else may have pinned it meanwhile.
+        if !object["spec"]["location"].is_null() {
+            return Ok(());
+        }
+        object["spec"]["location"] = pin["location"].clone();
+        if unless("Conflict", kube.put(&path, &object))?.is_some() {
+            return Ok(());
+        }
+    }
+    Err(ClientError::Refused("its Workspace keeps changing".to_owned()))
+}
+
 fn query(dry_run: bool) -> &'static str {
     if dry_run { "?dryRun=All" } else { "" }
 }
@@ -307,10 +354,10 @@ fn is_passing(error: &ClientError) -> bool {
     }
 }
 
-/// The URL of the Workspaces in a workspace's parent.
-fn siblings(report: &Value) -> Result<String, ClientError> {
+/// The URL of a workspace's Workspace.
+fn workspace_url(report: &Value) -> Result<String, ClientError> {
     let parent = report["parent"].as_str().ok_or_else(|| ClientError::Refused("root keeps its path".to_owned()))?;
-    Ok(format!("/clusters/{parent}{WORKSPACES}"))
+    Ok(format!("/clusters/{parent}{WORKSPACES}/{}", text(&report["name"])))
 }
 
 /// A workspace and those below it, parents first.
@@ -422,6 +469,39 @@ mod tests {
         let (error, seen) = failing("--to :root:store --region us", vec![report("Settled"), refusal("Pinned")]);
         assert_eq!(error, "Pinned");
         assert_eq!(seen[1].0, "POST /clusters/abc/move?dryRun=All");
+    }
+
+    const SHOP: &str = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces/shop";
+
+    fn pinned() -> Value {
+        json!({"spec": {"location": {"selector": {"matchLabels": {"region": "eu"}}}}})
+    }
+
+    #[test]
+    fn a_move_that_is_refused_or_withdrawn_puts_the_selector_back() {
+        let free = json!({"spec": {}});
+        for (ending, why) in [
+            (vec![refusal("Forbidden"), report("Settled")], "root:shop: Forbidden"),
+            (
+                vec![report("Copying"), report("Withdrawn"), report("Withdrawn")],
+                "root:shop: it stays in region eu: no room",
+            ),
+        ] {
+            let unpinning = vec![report("Settled"), refusal("Pinned"), report("Settled"), pinned(), free.clone()];
+            let pinning = vec![free.clone(), refusal("Conflict"), free.clone(), pinned()];
+            let (error, seen) = failing("--region us --unpin", [unpinning, ending, pinning].concat());
+            assert_eq!(error, why);
+            assert_eq!(seen[4].1, free);
+            assert_eq!(seen.last(), Some(&(format!("PUT {SHOP}"), pinned())));
+        }
+    }
+
+    #[test]
+    fn a_dry_run_checks_the_right_to_unpin() {
+        let responses = vec![report("Settled"), refusal("Pinned"), report("Settled"), pinned(), refusal("Forbidden")];
+        let (error, seen) = failing("--region us --unpin --dry-run", responses);
+        assert_eq!(error, "root:shop: Forbidden");
+        assert_eq!(seen[4].0, format!("PUT {SHOP}?dryRun=All"));
     }
 
     #[test]
