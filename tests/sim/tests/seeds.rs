@@ -33,9 +33,9 @@ fn the_first_seeds_break_no_promise() {
 }
 
 #[test]
-#[ignore = "slow: twelve runs"]
+#[ignore = "slow: eight runs"]
 fn no_seed_breaks_a_promise() {
-    assert!(keep_all_promises(1..=12) > 0, "some seed binds an export");
+    assert!(keep_all_promises(5..=12) > 0, "some seed binds an export");
 }
 
 #[test]
@@ -61,6 +61,7 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
 fn a_seed_gives_the_same_run_each_time() {
     for seed in 1..=4 {
         let runs: Vec<_> = (0..2).map(|_| run(seed, &shape(), 0).unwrap()).collect();
+        assert_eq!(runs[0].broken, None, "seed {seed}");
         assert_eq!((runs[0].trace, runs[0].events), (runs[1].trace, runs[1].events), "seed {seed}");
     }
 }
