@@ -55,7 +55,7 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         region: Option<String>,
     },
-    /// Save or drop a parcel: the objects that a region has kept of a workspace that has moved away
+    /// Save, drop or send a parcel: the objects that a region has kept of a workspace that has moved away
     ///
     /// `hanse status` names such parcels. The file is the backup of a workspace.
     #[command(after_help = "Examples:\n  hanse backup parcel 1ok09nmtzmkru06x --region eu --to shop.backup --drop")]
@@ -63,11 +63,14 @@ pub(crate) enum BackupCommand {
         /// The id of the workspace
         id: String,
         /// The file to write; it must not be there yet
-        #[arg(long, value_name = "FILE", required_unless_present = "drop")]
+        #[arg(long, value_name = "FILE", required_unless_present_any = ["drop", "send"])]
         to: Option<PathBuf>,
         /// Delete the parcel, after the file is written
         #[arg(long)]
         drop: bool,
+        /// Finish its move, if the workspace never arrived in the other region
+        #[arg(long, conflicts_with_all = ["to", "drop"])]
+        send: bool,
         /// The region that keeps it, where daemons of several answer in the data directory
         #[arg(long)]
         region: Option<String>,
@@ -99,7 +102,15 @@ impl BackupCommand {
             Self::Workspace { path, to, recursive, region } => {
                 (to, region, json!({"request": "backup", "workspace": path, "recursive": recursive}))
             }
-            Self::Parcel { id, to, drop: drops, region } => {
+            Self::Parcel { id, send: true, region, .. } => {
+                let answer = client.of_region(region.as_deref())?.ask(&json!({"request": "send-parcel", "id": id}))?;
+                return Ok(match form {
+                    None => String::new(),
+                    Some(form) if form.is_data() => pretty(&answer),
+                    Some(_) => format!("{id} is on its way to region {}\n", answer["to"].as_str().unwrap_or_default()),
+                });
+            }
+            Self::Parcel { id, to, drop: drops, region, .. } => {
                 let (client, mut output) = (client.of_region(region.as_deref())?, None);
                 if let Some(file) = to {
                     let (checked, _) = fetch(&client, &json!({"request": "backup", "parcel": id}), file, form)?;

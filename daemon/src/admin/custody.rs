@@ -1,5 +1,5 @@
 //! An administrator's decisions about ids and parcels: which workspaces of a backup keep their ids, passing vacant ids
-//! to another region ([`hanse_store::handover::revival`]), and dropping a kept parcel.
+//! to another region ([`hanse_store::handover::revival`]), and what becomes of a kept parcel.
 
 use std::collections::BTreeMap;
 
@@ -138,12 +138,33 @@ pub(crate) fn kept_parcels(state: &State) -> Vec<String> {
 /// Deletes a kept parcel. The leader discards what one transaction leaves.
 ///
 /// # Errors
-/// The region keeps no such parcel, or cannot be written.
+/// The region keeps no such parcel, nobody serves the workspace, or the region cannot be written.
 pub(crate) async fn drop_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Result<Value, String> {
     let view = home.read_linearizable().await.map_err(|error| format!("{error}: try again"))?;
     let (id, Transit { epoch, peer, .. }) = kept_parcel(&view, id)?;
+    if view.epoch(&id) <= epoch {
+        return Err(format!(
+            "{id} has not arrived in region {peer}, so nobody serves it: type `hanse backup parcel {id} --region {} --send`",
+            view.group()
+        ));
+    }
     let told = json!({"dropped": id.as_str()});
     commit(home, Handover { id, epoch, peer, step: Step::Drop }.txn(now_ms)).await?;
+    Ok(told)
+}
+
+/// Finishes the move of a kept parcel that its target never got.
+///
+/// # Errors
+/// The region keeps no such parcel, the workspace has arrived, or the region cannot be written.
+pub(crate) async fn send_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Result<Value, String> {
+    let view = home.read_linearizable().await.map_err(|error| format!("{error}: try again"))?;
+    let (id, Transit { epoch, peer, .. }) = kept_parcel(&view, id)?;
+    if view.epoch(&id) > epoch {
+        return Err(format!("{id} has arrived, so this parcel is outdated: save it with --to, or give --drop"));
+    }
+    let told = json!({"sent": id.as_str(), "to": peer.as_str()});
+    commit(home, Handover { id, epoch, peer, step: Step::Send }.txn(now_ms)).await?;
     Ok(told)
 }
 

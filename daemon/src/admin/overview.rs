@@ -459,6 +459,7 @@ impl Overview {
                 let (regions, now_ms) = (self.federation_status().await.regions, self.clock.wall_ms());
                 return custody::release(&*self.home, &regions, (ids.as_slice(), &to), now_ms).await;
             }
+            Request::SendParcel { id } => return custody::send_parcel(&*self.home, &id, self.clock.wall_ms()).await,
             Request::DropParcel { id } => return custody::drop_parcel(&*self.home, &id, self.clock.wall_ms()).await,
             Request::Backup { .. } | Request::Restore { .. } => return Err("this daemon gives no files".to_owned()),
             other => return self.change_members(other).await,

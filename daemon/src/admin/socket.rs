@@ -161,6 +161,12 @@ pub(crate) enum Request {
         /// The region.
         to: GroupId,
     },
+    /// Sends a kept parcel to the region that it was meant for.
+    #[serde(rename = "send-parcel")]
+    SendParcel {
+        /// Its logical cluster.
+        id: String,
+    },
     /// Deletes a kept parcel.
     #[serde(rename = "drop-parcel")]
     DropParcel {

@@ -90,6 +90,8 @@ pub enum Step {
     /// Deletes some objects, and with the last ones the record. It waits until the `Drop` is settled: the next move
     /// begins when the record is gone, and the parcel must not come back then.
     Discard,
+    /// The source's operator sends a kept parcel to an heir that never got the objects.
+    Send,
 }
 
 /// Changes of a logical cluster, from its source.
@@ -188,6 +190,7 @@ impl Steps<'_> {
             }
             (Step::Forget, Some(Phase::Withdrawn(_))) => None,
             (Step::Keep, Some(Phase::Left)) if is_superseded => Some(Phase::Kept),
+            (Step::Send, Some(Phase::Kept)) if !is_superseded => Some(Phase::Left),
             (Step::Expect(history), phase) => Some(self.expect(handover, *history, phase)?),
             (Step::Receive(page), Some(Phase::Receiving { history, synced })) => {
                 self.receive(id, page)?;

@@ -53,7 +53,7 @@ pub enum Phase {
     Withdrawn(String),
     /// The source holds a parcel, and the target does not serve yet. Nothing cancels the move any more.
     Left,
-    /// The source holds a parcel that only an operator drops: it was restored from a backup that is older than the
+    /// The source holds a parcel that only an operator drops or sends: it was restored from a backup that is older than the
     /// move, or the target has lost the objects.
     Kept,
     /// The target holds a part of the objects.

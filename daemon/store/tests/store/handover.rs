@@ -638,3 +638,25 @@ fn a_backup_from_before_a_move_there_and_back_is_served_at_the_last_epoch() {
     regions.move_to(EU);
     assert_eq!((regions.serving(), regions.read(EU).as_deref()), (vec![EU], Some("first")));
 }
+
+#[test]
+fn a_kept_parcel_is_sent_only_to_an_heir_that_has_never_opened_it() {
+    let mut regions = Regions::at(0);
+    let backup = snapshot(&regions.all[US]);
+    regions.run(0..LEFT);
+    regions.exchange();
+    regions.restore(US, &backup);
+    assert_eq!((regions.phase(US), regions.serving()), (Some(Phase::Kept), vec![]));
+    regions.take(US, Step::Send);
+    // The pages of the lost history go first.
+    regions.take(AP, Step::Expect(Revision(7)));
+    regions.take(AP, Step::Discard);
+    regions.take(AP, Step::Expect(Revision(7)));
+    regions.run(LEFT..OVER);
+    regions.exchange();
+    regions.assert_agree(&[EU, US, AP], AP, 2);
+    assert_eq!(regions.read(AP).as_deref(), Some("first"));
+
+    regions.restore(US, &backup);
+    assert!(matches!(regions.refuses(US, Step::Send), Refusal::Changed { .. }));
+}
