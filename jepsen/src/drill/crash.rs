@@ -46,6 +46,8 @@ const TARGET: Party = Party { role: "target", region: "ap", voter: "ap-1", stand
 
 /// Clusters that run at a time.
 const CLUSTERS: usize = 4;
+/// The attempts to hold a move in one step.
+const ATTEMPTS_MAX: usize = 4;
 /// A cluster begins kills at random times until it has run for this long.
 const RANDOM_MAX: Duration = Duration::from_secs(30);
 /// Enough that a daemon can be stopped before the copy ends.
@@ -128,13 +130,7 @@ impl Scene {
         let kill = |victim: Party| Case { step: Some(step), victim, is_takeover: false };
         let victims = if victim == SOURCE { vec![SOURCE, PARENT] } else { vec![victim] };
         for victim in victims {
-            if self.case(kill(victim)).await == Status::Unproven {
-                // The move has survived a kill at another step. The second attempt decides about this one.
-                if let Some(row) = self.rows.last_mut() {
-                    row.status = Status::Ok;
-                }
-                self.case(kill(victim)).await;
-            }
+            self.insist(kill(victim)).await;
         }
         loop {
             let victim = self.random.pick(&[SOURCE, TARGET, PARENT]).copied().unwrap_or(victim);
@@ -142,8 +138,20 @@ impl Scene {
                 break;
             }
         }
-        self.case(Case { is_takeover: true, ..kill(victim) }).await;
+        self.insist(Case { is_takeover: true, ..kill(victim) }).await;
         self.rows
+    }
+
+    /// Repeats a case until it reaches its step. The last attempt decides.
+    async fn insist(&mut self, case: Case) {
+        for attempt in 1..=ATTEMPTS_MAX {
+            if self.case(case).await != Status::Unproven {
+                return;
+            }
+            if let Some(row) = self.rows.last_mut().filter(|_| attempt < ATTEMPTS_MAX) {
+                row.status = Status::Ok;
+            }
+        }
     }
 
     /// Runs one case and adds its row, unless an earlier one has failed.
@@ -196,7 +204,10 @@ impl Scene {
             true
         };
         let owner = self.owner(&subject).await?;
-        if case.is_takeover {
+        if !is_reached {
+            // A standby that was stopped in vain lacks writes, which a takeover may lose.
+            self.release()?;
+        } else if case.is_takeover {
             self.take_over(case.victim, owner == Some(case.victim), &subject, &witness).await?;
         } else {
             self.kill(case.victim).await?;

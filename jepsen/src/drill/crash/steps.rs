@@ -109,30 +109,33 @@ impl Scene {
         }
         // The source now waits for its standby. The writes of this moment make up the last page.
         sleep(MOMENT).await;
-        self.stop(TARGET.voter)?;
-        self.cluster.member(SOURCE.standby)?.go_on()?;
+        self.swap(TARGET.voter, SOURCE.standby).await?;
         let has_left = self.shows(Sign::Left, subject).await?;
         if step == Step::Left || !has_left {
             return Ok(has_left);
         }
-        self.stop(TARGET.standby)?;
-        self.cluster.member(TARGET.voter)?.go_on()?;
+        self.swap(TARGET.standby, TARGET.voter).await?;
         let is_held = self.shows(Sign::Copied, subject).await?
             && has_door(&self.client, TARGET.voter, &subject.id).await == Some(false);
         if step == Step::Received || !is_held {
             return Ok(is_held);
         }
-        self.stop(SOURCE.voter)?;
-        self.cluster.member(TARGET.standby)?.go_on()?;
+        self.swap(SOURCE.voter, TARGET.standby).await?;
         let has_opened = self.shows(Sign::Opened, subject).await?;
         if step == Step::Opened || !has_opened {
             return Ok(has_opened);
         }
-        self.stop(SOURCE.standby)?;
-        self.cluster.member(SOURCE.voter)?.go_on()?;
+        self.swap(SOURCE.standby, SOURCE.voter).await?;
         let has_learned = self.shows(Sign::Learned, subject).await?;
         sleep(MOMENT).await;
         Ok(has_learned)
+    }
+
+    /// Stops one daemon, and continues another. On a busy machine the threads of the first run on for a moment.
+    async fn swap(&self, stopped: &str, continued: &str) -> Result<()> {
+        self.stop(stopped)?;
+        sleep(MOMENT / 4).await;
+        self.cluster.member(continued)?.go_on()
     }
 
     fn stop(&self, daemon: &str) -> Result<()> {
