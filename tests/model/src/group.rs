@@ -35,6 +35,14 @@ pub(crate) struct Staged {
     pub(crate) writes: Writes,
 }
 
+/// A whole parcel at the target, which does not serve it yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Received {
+    pub(crate) epoch: u8,
+    pub(crate) source: RegionId,
+    pub(crate) writes: Writes,
+}
+
 /// The replicated state of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Group {
@@ -45,12 +53,18 @@ pub(crate) struct Group {
     pub(crate) previous: Option<RegionId>,
     pub(crate) offer: Option<RegionId>,
     pub(crate) staged: Option<Staged>,
+    pub(crate) received: Option<Received>,
     pub(crate) revision: u8,
 }
 
 impl Group {
     pub(crate) fn serves(&self) -> bool {
         self.objects.is_some() && self.row.heir.is_none()
+    }
+
+    /// Whether all objects are here, served or in a parcel.
+    pub(crate) fn holds(&self) -> bool {
+        self.objects.is_some() || self.received.is_some()
     }
 
     /// The heir, while the parcel is here.
@@ -66,6 +80,7 @@ impl Group {
             previous,
             offer: None,
             staged: None,
+            received: None,
             revision: self.revision.max(revision),
         };
     }

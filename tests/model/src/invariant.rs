@@ -47,7 +47,7 @@ pub(crate) fn properties() -> Vec<Property<Handover>> {
     vec![
         always(Invariant::OneOwner, |_, world| owners(world).count() <= 1),
         always(Invariant::Writes, |_, world| owners(world).all(|owner| owner.objects == Some(world.expected))),
-        always(Invariant::Held, |_, world| world.regions.iter().any(|region| region.group.objects.is_some())),
+        always(Invariant::Held, |_, world| world.regions.iter().any(|region| region.group.holds())),
         always(Invariant::Fence, |_, world| !world.observer.merged_old_lineage),
         always(Invariant::Belief, |_, world| !world.observer.epoch_fell && believes_an_heir(world)),
         always(Invariant::Revisions, |_, world| owners(world).all(|owner| owner.revision >= world.writes)),

@@ -8,10 +8,12 @@
 //! | `Offer` | S names T, and goes on serving. `Withdraw` cancels until `Leave`. |
 //! | `Stage` | A page names e + 1, S's lineage, and the cursor that it follows. T takes it if e + 1 is above its own row's epoch, and its copy stands exactly there. A first page replaces the copy. S can also stage from its parcel. |
 //! | `Leave` | S's objects become a parcel, and its row names T as heir. The previous home must have settled its `Drop`, or be removed. |
-//! | `Arrive` | S calls once `Leave` is settled. T checks the last page like any other, raises its revision to S's, writes its row at e + 1 and serves. It answers once it has settled a row at e + 1 or above. |
-//! | `Drop` | On that answer, S drops the parcel if it is the one of epoch e. The row keeps its heir. |
+//! | `Arrive` | S calls once `Leave` is settled. T checks the last page like any other, and raises its revision to S's. It now holds a whole parcel. |
+//! | `Open` | Once that is settled, T writes its row at e + 1 and serves. After a takeover it opens the parcel again. |
+//! | `Drop` | When it sees that row, S drops the parcel if it is the one of epoch e. The row keeps its heir. |
 //! | `Reclaim` | If T is removed and `Leave` is settled, S arrives from its parcel at e + 2, with a revision from the clock. |
 //!
+//! In the store, `Stage` and `Arrive` are `Expect` and `Receive`, and `Reclaim` is `Return`. Restores from backups are not modelled.
 //! `observer.rs` has the rules of belief, and [`Mutant`] shows that each condition is needed.
 //!
 //! A call can arrive at any time after it was made, any number of times, or never. A takeover resets a group to what

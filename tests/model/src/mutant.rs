@@ -11,9 +11,9 @@ pub enum Mutant {
     ArriveBeforeLeave,
     /// The target takes a late `Arrive` again, over newer writes.
     ArriveWithoutEpoch,
-    /// The target answers before its arrival is settled.
-    DropBeforeArriveIsSettled,
-    /// A late answer drops the parcel of a later move.
+    /// The target writes its row before its parcel is settled, and the source drops its own.
+    OpenBeforeArriveIsSettled,
+    /// The row of an earlier move drops the parcel of a later move.
     DropWithoutEpoch,
     /// The observer believes an heir without the heir's row, though a takeover can undo `Leave`.
     BelieveSourceAlone,

@@ -47,7 +47,7 @@ fn each_mutant_breaks_its_invariant() {
         (Mutant::WithdrawAfterLeave, without_removal(with_writes(1, 0, 0)), Invariant::OneOwner),
         (Mutant::ArriveBeforeLeave, without_removal(with_writes(1, 0, 0)), Invariant::OneOwner),
         (Mutant::ArriveWithoutEpoch, without_removal(with_writes(1, 0, 1)), Invariant::Writes),
-        (Mutant::DropBeforeArriveIsSettled, without_removal(with_writes(1, 1, 0)), Invariant::Held),
+        (Mutant::OpenBeforeArriveIsSettled, without_removal(with_writes(1, 1, 0)), Invariant::Held),
         (Mutant::DropWithoutEpoch, without_removal(with_writes(3, 0, 0)), Invariant::Held),
         (Mutant::BelieveSourceAlone, without_removal(with_observer(1, 1)), Invariant::Ends),
         (Mutant::BelieveSourceAlone, without_removal(with_observer(1, 1)), Invariant::Belief),

@@ -1,6 +1,6 @@
 //! The state of the whole model, and its steps.
 
-use crate::group::{Call, Group, REGIONS, RegionId, Row, Staged, Writes};
+use crate::group::{Call, Group, REGIONS, Received, RegionId, Row, Staged, Writes};
 use crate::observer::Observer;
 use crate::{Handover, Mutant};
 
@@ -46,7 +46,9 @@ pub enum Action {
     Leave(u8),
     /// The target commits `Stage` or `Arrive`.
     Deliver(Call),
-    /// The source gets the answer to `Arrive`, and commits `Drop`.
+    /// The target serves the parcel that it has received.
+    Open(u8),
+    /// The source sees the row that this call has led to, and commits `Drop`.
     Drop(Call),
     /// The source arrives from its own parcel.
     Reclaim(u8),
@@ -140,9 +142,16 @@ impl World {
         let reclaims = self.removed.is_some()
             && group.parcel_for() == self.removed
             && (standby.row == group.row || model.has(Mutant::ReclaimBeforeLeaveIsSettled));
-        [(group != standby, Action::Settle(id)), (leaves, Action::Leave(id)), (reclaims, Action::Reclaim(id))]
-            .into_iter()
-            .filter_map(|(enabled, action)| enabled.then_some(action))
+        let opens = group.received.is_some()
+            && (standby.received == group.received || model.has(Mutant::OpenBeforeArriveIsSettled));
+        [
+            (group != standby, Action::Settle(id)),
+            (leaves, Action::Leave(id)),
+            (opens, Action::Open(id)),
+            (reclaims, Action::Reclaim(id)),
+        ]
+        .into_iter()
+        .filter_map(|(enabled, action)| enabled.then_some(action))
     }
 
     /// Whether the previous home can no longer reclaim. That stays true, so the owner may learn of it late.
@@ -237,6 +246,12 @@ impl World {
                 let group = &mut self.region_mut(id).group;
                 (group.row.heir, group.previous) = (group.offer.take(), None);
             }
+            Action::Open(id) => {
+                let group = &mut self.region_mut(id).group;
+                if let Some(Received { epoch, source, writes }) = group.received {
+                    group.arrive(epoch, writes, Some(source), 0);
+                }
+            }
             Action::Reclaim(id) => {
                 let group = &mut self.region_mut(id).group;
                 let parcel = group.objects.unwrap_or_default();
@@ -263,8 +278,8 @@ impl World {
                 self.removed = Some(id);
                 self.observer.remove(model, id);
                 // Only the invariants read its state, and only these fields.
-                let Group { row, objects, .. } = self.region(id).group;
-                let group = Group { row, objects: objects.map(|_| Writes::default()), ..Group::default() };
+                let last = self.region(id).group;
+                let group = Group { row: last.row, objects: last.holds().then(Writes::default), ..Group::default() };
                 *self.region_mut(id) = Region { group, standby: group, ..Region::default() };
             }
             Action::Merge(index) => self.observer.merge(model, index, self.removed),
@@ -276,7 +291,7 @@ impl World {
     fn deliver(&self, model: &Handover, call: Call) -> Option<Group> {
         let mut group = self.region(call.target).group;
         let is_late = call.epoch <= group.row.epoch && !model.has(Mutant::ArriveWithoutEpoch);
-        if is_late || self.removed == Some(call.target) {
+        if is_late || group.received.is_some() || self.removed == Some(call.target) {
             return None;
         }
         let copy = group.staged.filter(|staged| {
@@ -289,19 +304,20 @@ impl World {
             Some(revision) => {
                 let writes = if model.has(Mutant::StageWithoutCursor) { copy?.writes } else { writes };
                 let revision = if model.has(Mutant::ArriveWithoutRevision) { 0 } else { revision };
-                group.arrive(call.epoch, writes, Some(call.source), revision);
+                group.received = Some(Received { epoch: call.epoch, source: call.source, writes });
+                (group.staged, group.revision) = (None, group.revision.max(revision));
             }
         }
         Some(group)
     }
 
-    /// The source's state after the answer to a call. What is settled stays so, which makes a late answer a late step.
+    /// The source's state after it has seen the target's row, settled or not.
     fn drop_parcel(&self, model: &Handover, call: Call) -> Option<Group> {
         let (source, target) = (self.region(call.source).group, self.region(call.target));
-        let answering = if model.has(Mutant::DropBeforeArriveIsSettled) { target.group } else { target.standby };
+
         let Row { epoch, heir } = source.row;
         let answered = call.arrive.is_some()
-            && answering.row.epoch >= call.epoch
+            && target.group.row.epoch >= call.epoch
             && self.removed.is_none_or(|removed| removed != call.source && removed != call.target);
         let is_that_parcel = heir.is_some() && (epoch + 1 == call.epoch || model.has(Mutant::DropWithoutEpoch));
         (answered && is_that_parcel).then_some(Group { objects: None, ..source })
