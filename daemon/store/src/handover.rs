@@ -186,7 +186,7 @@ impl Steps<'_> {
                 Some(Phase::Withdrawn(why.clone()))
             }
             (Step::Withdraw(_), Some(Phase::Left)) if Mutant::WithdrawsAfterLeaving.lives() => {
-                self.open(id, next_epoch(2), None).map(|()| None)?
+                self.open(id, *epoch, None).map(|()| None)?
             }
             (Step::Forget, Some(Phase::Withdrawn(_))) => None,
             (Step::Keep, Some(Phase::Left)) if is_superseded => Some(Phase::Kept),
