@@ -130,15 +130,21 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Moves the workspace. The source gets a withdrawal and the drops of earlier moves just after the departure.
-    /// Afterwards each group gets all its steps again.
+    /// Moves the workspace. The source gets the drops of earlier moves just after the departure, and a withdrawal just
+    /// after the last page. Afterwards each group gets all its steps again.
     fn move_with_late_steps(&mut self, to: usize) -> anyhow::Result<()> {
         let (from, epoch) = self.depart(to)?;
-        let late = Step::Withdraw("it comes too late".to_owned());
-        self.submit(from, vec![Handover { id: self.id.clone(), epoch, peer: group_of(to), step: late }]);
+
         let mut drops = self.steps_of(from);
         drops.retain(|handover| handover.step == Step::Drop && handover.epoch < epoch);
         self.submit(from, drops);
+        self.until("the last page does not arrive", |run| {
+            run.sees(to, |state| {
+                state.epoch(&run.id) > epoch || state.transit(&run.id).is_some_and(|it| it.phase == Phase::Received)
+            })
+        })?;
+        let late = Step::Withdraw("it comes too late".to_owned());
+        self.submit(from, vec![Handover { id: self.id.clone(), epoch, peer: group_of(to), step: late }]);
         self.rest()?;
         for region in 0..REGIONS {
             let mut steps = self.steps_of(region);
