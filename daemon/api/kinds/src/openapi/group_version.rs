@@ -115,7 +115,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 1;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "B6811905CE37E7A4482F3314EB5943FD33CF48687A2FDB1C17F1A46F25D4F955";
+const BUILT_IN_DIGEST: &str = "849614162D9C12FD39234103C5F9831C5ADCBD3BB02581A4EC45CD538A02FA2A";
 
 #[cfg(test)]
 mod tests {
