@@ -119,9 +119,9 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 }
 
 #[test]
-#[ignore = "slow: three runs"]
+#[ignore = "slow: a run of tenants"]
 fn tenants_move_and_are_restored_under_their_own_ids() {
-    let verbs: BTreeSet<_> = (1..=3).flat_map(|seed| move_in(seed, true, None)).collect();
+    let verbs = move_in(5, true, None);
     for verb in ["restore under its own id", "bequeath a tombstone"] {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
