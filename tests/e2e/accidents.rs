@@ -94,6 +94,14 @@ fn serial_status_names_the_replica_whose_state_differs() -> Result<()> {
         println!("under load: {under_load:?}");
         found()?;
         ensure!(shown.matches("its state differs").count() == 1 && shown.contains("exit 3"), "{shown}");
+        // The leader knows it before the replica does.
+        let outvoted = federation.client("eu-3")?;
+        for _ in 0..600 {
+            if !outvoted.get("/readyz").await?.status.is_success() {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
         for (daemon, is_ready) in [("eu-1", true), ("eu-2", true), ("eu-3", false)] {
             assert_eq!(federation.client(daemon)?.get("/readyz").await?.status.is_success(), is_ready, "{daemon}");
             assert_eq!(federation.client(daemon)?.get(CONFIGMAPS).await?.status.is_success(), is_ready, "{daemon}");
