@@ -68,7 +68,7 @@ pub fn check(operations: &[Operation]) -> Result<(), Broken> {
 const MOVE_GAP: u64 = 1 << 14;
 
 /// Replaces each revision that an object got by a move with that of the write which it holds. No two writes have the same
-/// value, and a value that returns sooner than [`MOVE_GAP`] is still found.
+/// value, and a value that returns sooner than `MOVE_GAP` is still found.
 #[must_use]
 pub fn without_moves(mut operations: Vec<Operation>) -> Vec<Operation> {
     let mut revisions: BTreeMap<(u64, u64), BTreeSet<u64>> = BTreeMap::new();
