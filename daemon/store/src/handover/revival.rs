@@ -2,7 +2,7 @@
 //! the content as lost.
 //!
 //! Only the *holder* of a vacant id restores it, so other groups believe the new row by the usual rules
-//! ([`crate::ownership`]). The holder is the row's owner. To restore in another group, the holder first passes the id
+//! (`ownership`). The holder is the row's owner. To restore in another group, the holder first passes the id
 //! on: a tombstone by naming an heir in it, and a workspace without content by an ordinary move. No group can ask for
 //! that; an administrator of the holder orders it.
 
