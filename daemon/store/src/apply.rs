@@ -31,7 +31,9 @@ pub(crate) const GROUPS_MAX: usize = 1_024;
 pub(crate) fn apply(state: &mut State, txn: Txn) -> Outcome {
     let before = state.revision();
     state.history.advance(txn.time_ms);
-    match checked(state, txn) {
+    let outcome = checked(state, txn);
+    state.settle_tally();
+    match outcome {
         Ok(()) => {
             let last = state.revision();
             let first = if last == before { before } else { before.next() };
@@ -47,6 +49,11 @@ pub(crate) fn apply(state: &mut State, txn: Txn) -> Outcome {
 fn checked(state: &mut State, txn: Txn) -> Result<(), Refusal> {
     // The objects of a logical cluster that has left no longer say anything about it.
     state.rehearse(&txn.preconditions).map_err(|refusal| state.departure(&txn).unwrap_or(refusal))?;
+    for precondition in &txn.preconditions {
+        if let Precondition::WithinBudget(defaults) = precondition {
+            state.expect_budget(&txn.operations, defaults)?;
+        }
+    }
     let plain = |operation: &Operation| matches!(operation, Operation::Put(..) | Operation::Delete(_));
     if txn.operations.iter().all(plain) {
         return state.change_objects(txn.operations);
@@ -242,6 +249,7 @@ impl State {
     pub fn rehearsed(&self, txn: Txn) -> Result<Self, Refusal> {
         let mut next = self.clone();
         checked(&mut next, txn)?;
+        next.settle_tally();
         Ok(next)
     }
 
@@ -290,6 +298,7 @@ impl State {
                     number => Err(Refusal::NotEmpty { what: format!("{resource} ({number})") }),
                 }
             }
+            Precondition::WithinBudget(_) => Ok(()),
             Precondition::Staged(id, objects) => match self.staged(id) {
                 held if held == *objects => Ok(()),
                 held => {

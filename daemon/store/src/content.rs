@@ -160,6 +160,23 @@ impl Content {
         self.at(cluster, WHOLE).map(Counts::usage).unwrap_or_default()
     }
 
+    /// The storage that one resource uses in a logical cluster.
+    pub(crate) fn usage_of(&self, cluster: &ClusterId, resource: &str) -> Usage {
+        let count = self.find(cluster, WHOLE, resource);
+        count.map(|count| Usage { objects: count.number, bytes: count.bytes }).unwrap_or_default()
+    }
+
+    /// The bytes of these resources in a logical cluster.
+    pub(crate) fn bytes_of(&self, cluster: &ClusterId, resources: &[&str]) -> u64 {
+        let Some(counts) = self.at(cluster, WHOLE) else { return 0 };
+        resources.iter().filter_map(|resource| counts.get(resource)).map(|count| count.bytes).sum()
+    }
+
+    /// The logical clusters that have objects, in order.
+    pub(crate) fn clusters(&self) -> impl Iterator<Item = &str> {
+        self.places.keys().filter(|(_, namespace)| namespace == WHOLE).map(|(cluster, _)| cluster.as_str())
+    }
+
     /// The last-change revisions for a snapshot: one entry for each logical cluster that has or has had objects, in
     /// order.
     pub(crate) fn changes(&self) -> Vec<Changes<'_>> {

@@ -14,11 +14,12 @@
 //! | 4 | an id keeps its first owner, and a deletion names its workspaces: commands of version 5, ignored rows in snapshots |
 //! | 5 | the founding region adopts the workspaces of a removed region: commands of version 6 |
 //! | 6 | a workspace moves to another group: commands of version 7, rows of version 2, objects in transit in snapshots |
+//! | 7 | the state machine checks budgets, and quotas of whole workspaces: commands of version 8 |
 
 /// The format of the first release, and of a group that was never raised.
 pub const FIRST: u8 = 1;
 /// The newest format that this program reads. It writes this format once the group has been raised to it.
-pub const NEWEST: u8 = 6;
+pub const NEWEST: u8 = 7;
 /// The first format with [`Operation::Salvage`](crate::txn::Operation::Salvage).
 pub const WITH_SALVAGE: u8 = 3;
 /// The first format in which an id keeps its first owner.
@@ -29,6 +30,8 @@ pub const WITH_ORDERS: u8 = 4;
 pub const WITH_ADOPTION: u8 = 5;
 /// The first format in which a workspace moves to another group: see [`crate::handover`].
 pub const WITH_MOVES: u8 = 6;
+/// The first format in which the state machine checks [budgets](crate::budget).
+pub const WITH_BUDGETS: u8 = 7;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

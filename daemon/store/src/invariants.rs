@@ -42,6 +42,10 @@ impl State {
         self.check_workspaces();
         self.check_restored();
         self.check_staged();
+        let mut counted = self.clone();
+        counted.count_budgets();
+        assert_eq!(counted.tally, self.tally, "the use of each subtree is counted");
+        assert_eq!((&counted.reported, &counted.budgets), (&self.reported, &self.budgets), "the budgets are known");
     }
 
     fn check_workspaces(&self) {

@@ -222,6 +222,12 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// All objects of a resource in the group.
+    #[must_use]
+    pub fn all(resource: &str) -> Self {
+        Self { resource: resource.to_owned(), cluster: None, namespace: None }
+    }
+
     /// The prefix of all keys of the scope. A namespace across all logical clusters has no prefix of its own: that
     /// scope gets the resource's prefix, and [`Scope::contains`] must filter the keys.
     #[must_use]

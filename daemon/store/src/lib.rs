@@ -45,6 +45,7 @@ pub mod token;
 pub mod adoption;
 mod apply;
 pub mod backup;
+pub mod budget;
 pub mod deletion;
 pub mod growth;
 pub mod handover;

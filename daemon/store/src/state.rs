@@ -14,6 +14,8 @@ use hanse_tree::tree::Tree;
 use imbl::{OrdMap, OrdSet};
 use sha2::{Digest, Sha256};
 
+use crate::budget::Budget;
+use crate::budget::tally::{Tally, Use};
 use crate::chunk::Pool;
 use crate::content::Content;
 pub use crate::content::Usage;
@@ -44,8 +46,8 @@ pub const ROOT: &str = "root";
 /// - every object's logical cluster is at home here, in transit, or `system:`, except for Workspace objects: these are the
 ///   projection of the tree, one for each node that has a parent, and `shown` has their keys;
 /// - the tree has the rows of all documents, this group's and other groups', except those in `ignored`;
-/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed` and `orders` are exact indexes of the objects,
-///   clusters and tree.
+/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed`, `orders`, `tally`, `reported` and `budgets` are exact
+///   indexes of the objects, clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) group: GroupId,
@@ -78,6 +80,12 @@ pub struct State {
     /// Set if the group was restored from a backup.
     pub(crate) restored: Option<Restored>,
     pub(crate) tree: Tree,
+    /// What each subtree uses in this region.
+    pub(crate) tally: Tally,
+    /// What each subtree uses in the other regions, by their reports.
+    pub(crate) reported: OrdMap<ClusterId, Use>,
+    /// The budgets that rows set.
+    pub(crate) budgets: OrdMap<ClusterId, Box<Budget>>,
     /// Rows whose id has another owner: those of former homes, this group among them, and mere claims.
     pub(crate) ignored: OrdSet<(GroupId, ClusterId)>,
     /// Key of the Workspace object of each logical cluster that has one.
@@ -120,6 +128,9 @@ impl State {
             staged: OrdMap::new(),
             restored: None,
             tree: Tree::default(),
+            tally: Tally::default(),
+            reported: OrdMap::new(),
+            budgets: OrdMap::new(),
             ignored: OrdSet::new(),
             shown: OrdMap::new(),
             own: Documents::new(group.clone(), ROWS_PER_DOCUMENT_MAX),
@@ -141,6 +152,7 @@ impl State {
             Some(previous) => self.content.change(&event.key, previous.size(), event.object.size(), revision),
         }
         self.owned.replace(&event.key, event.previous.as_deref(), Some(&event.object));
+        self.tally_object(&event.key, event.previous.as_deref(), Some(&event.object));
         self.objects.insert(event.key.clone(), Arc::clone(&event.object));
         if event.key.as_bytes().starts_with(NAMESPACES_PREFIX) {
             if event.object.deleting() {
@@ -175,6 +187,7 @@ impl State {
         let revision = self.revision().next();
         self.content.remove(&key, previous.size(), revision);
         self.owned.replace(&key, Some(&previous), None);
+        self.tally_object(&key, Some(&previous), None);
         self.ending_namespaces.remove(&key);
         self.index_phase(&key, None);
         self.history.push(Arc::new(Event::deleted(key, previous, revision)));
@@ -551,4 +564,4 @@ fn ordered(start: &Bound<Key>, end: &Bound<Key>) -> bool {
 
 const NAMESPACES_PREFIX: &[u8] = b"namespaces\0";
 pub(crate) const LOGICAL_CLUSTERS_PREFIX: &[u8] = b"logicalclusters.core.kcp.io\0";
-const SYSTEM_PREFIX: &str = "system:";
+pub(crate) const SYSTEM_PREFIX: &str = "system:";

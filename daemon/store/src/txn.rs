@@ -14,6 +14,7 @@ use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::adoption::Adoption;
+use crate::budget::{Excess, Limits};
 use crate::format::{self, TooNew};
 use crate::handover::Handover;
 use crate::handover::revival::Revival;
@@ -78,7 +79,9 @@ impl Txn {
             Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
             _ => format::FIRST,
         };
-        self.operations.iter().map(of).max().unwrap_or(format::FIRST)
+        let is_newer = |precondition: &Precondition| matches!(precondition, Precondition::WithinBudget(_));
+        let least = if self.preconditions.iter().any(is_newer) { format::WITH_BUDGETS } else { format::FIRST };
+        self.operations.iter().map(of).fold(least, u8::max)
     }
 }
 
@@ -136,6 +139,10 @@ pub enum Precondition {
     },
     /// Exactly this many objects are staged for a workspace that is being restored.
     Staged(ClusterId, u64),
+    /// The operations fit the [budgets](crate::budget) of all subtrees that they enlarge, with these defaults. Since
+    /// [`format::WITH_BUDGETS`]. [`State::rehearse`](crate::state::State::rehearse) does not see the operations, and
+    /// skips it.
+    WithinBudget(Limits),
 }
 
 /// One step of a transaction.
@@ -393,6 +400,9 @@ pub enum Refusal {
         /// The violated rule, and the remedy.
         why: String,
     },
+    /// The transaction would exceed the budget of a subtree.
+    #[error("{0}")]
+    OverBudget(Box<Excess>),
 }
 
 /// One item of a quota that a new object would exceed.

@@ -1,5 +1,7 @@
 //! The limits of the API server in one place, each with the behaviour at the limit.
 
+use hanse_store::budget::Limits;
+
 use std::time::Duration;
 
 /// The limits that the platform's owner sets for workspaces.
@@ -14,6 +16,8 @@ pub struct WorkspaceLimits {
     pub objects_max: u64,
     /// Maximum total bytes of their JSON; 0 is unlimited. At the limit, writes that add bytes get 403.
     pub bytes_max: u64,
+    /// The budgets of a subtree whose Workspace sets none. At a budget, writes that add to its use get 403.
+    pub budgets: Limits,
 }
 
 impl Default for WorkspaceLimits {
@@ -23,6 +27,7 @@ impl Default for WorkspaceLimits {
             copy_bytes_max: 512 << 20,
             objects_max: 1_000_000,
             bytes_max: 2 << 30,
+            budgets: Limits::default(),
         }
     }
 }

@@ -397,6 +397,7 @@ impl Loading {
         for id in state.clusters.keys().cloned().collect::<Vec<_>>() {
             state.judge(&id);
         }
+        state.count_budgets();
         Ok(state)
     }
 }
