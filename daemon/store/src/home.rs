@@ -56,6 +56,29 @@ pub enum HomeError {
     },
 }
 
+/// How near this daemon is to the end of its memory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MemoryLevel {
+    /// Everything may grow.
+    #[default]
+    Ample,
+    /// The daemon uses its reserve. Each subtree may grow by a small share of it.
+    Low,
+    /// Nothing may grow. The rest is for reads, deletions, Raft and moves away.
+    Exhausted,
+}
+
+/// This daemon's memory at the last measurement.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// The most bytes that the process may use; `None` if no limit is known. It does not change while the daemon runs.
+    pub limit: Option<u64>,
+    /// The bytes that it uses.
+    pub used: u64,
+    /// What follows from both.
+    pub level: MemoryLevel,
+}
+
 /// Access to one group from this daemon. A view is a consistent, immutable snapshot of the state that is cheap to hold
 /// briefly.
 pub trait Home: Send + Sync + 'static {
@@ -86,6 +109,11 @@ pub trait Home: Send + Sync + 'static {
     /// Whether [`Home::submit`] accepts a transaction that grows the state ([`Txn::grows`]).
     fn has_room(&self) -> bool {
         true
+    }
+
+    /// This daemon's memory. Costs a few atomic loads.
+    fn memory(&self) -> Memory {
+        Memory::default()
     }
 
     /// At the leader: whether a daemon at each site holds all that was committed before the call, so that a takeover
