@@ -403,6 +403,7 @@ impl State {
                 Err(_) => break,
             }
         }
+        let held: Vec<_> = (first..).take(merged.len()).filter_map(|at| documents.change(document, at)).collect();
         self.others.insert(group.clone(), documents);
         let mut all = Changed::default();
         if Mutant::MergeSkips.lives() && merged.len() > 1 {
@@ -428,6 +429,7 @@ impl State {
                 all.paths.extend(changed.paths);
             }
         }
+        self.tree.share(&held);
         self.project(all);
         Ok(())
     }

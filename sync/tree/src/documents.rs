@@ -199,6 +199,14 @@ impl Documents {
         }
     }
 
+    /// A change that is held, in the memory that the document has it in.
+    #[must_use]
+    pub fn change(&self, id: &DocumentId, sequence: u64) -> Option<NewChange> {
+        let mut generations = [&self.current, &self.incoming].into_iter().filter_map(|held| held.get(&id.ordinal));
+        let bytes = generations.find(|document| document.id() == id)?.change(sequence)?.clone();
+        Some(NewChange { document: id.clone(), sequence, bytes })
+    }
+
     /// The cursor from which this copy continues to pull.
     #[must_use]
     pub fn cursor(&self) -> Cursor {
