@@ -1,6 +1,7 @@
 //! Deduplicates the small objects that every workspace has. Each is split into a shared template, the *skeleton*, and
 //! the few values that differ.
 
+use crate::growth::COPY_PREFIX;
 use crate::key::Key;
 use crate::workspace::WORKSPACES;
 
@@ -9,7 +10,7 @@ use crate::workspace::WORKSPACES;
 const HOLE: u8 = 0;
 /// Suffixes of the JSON keys whose string values differ between such objects. Any list is correct; a good one saves
 /// more memory.
-const BEFORE_VALUES: [&[u8]; 12] = [
+const BEFORE_VALUES: [&[u8]; 13] = [
     b"\"uid",
     b"\"resourceVersion",
     b"Timestamp",
@@ -22,11 +23,13 @@ const BEFORE_VALUES: [&[u8]; 12] = [
     b"\"metadata\":{\"name",
     b"\"workspaces\",\"name",
     b"logicalcluster\"],\"name",
+    b"k8s.io\",\"name",
 ];
 
 /// Whether the server creates an object like this one in every workspace, or in every consumer of an export.
 pub(crate) fn is_repeated(key: &Key) -> bool {
-    match key.resource() {
+    let resource = key.resource();
+    match resource.strip_prefix(COPY_PREFIX).unwrap_or(resource) {
         "configmaps" => key.name() == "kube-root-ca.crt",
         "serviceaccounts" => key.name() == "default",
         "clusterrolebindings.rbac.authorization.k8s.io" => key.name() == "workspace-admin",
