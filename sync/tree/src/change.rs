@@ -13,6 +13,7 @@ use std::ops::Range;
 
 use automerge::legacy::{Key, ObjectId, Op, OpId, OpType};
 use automerge::{ActorId, Change, ChangeHash, ExpandedChange, ScalarValue};
+use sha2::{Digest, Sha256};
 
 /// One write of a change.
 pub(crate) struct Write<'a> {
@@ -69,6 +70,29 @@ pub(crate) struct Claims<'a> {
     pub(crate) dependency: Option<&'a [u8]>,
     /// Keys, and the byte ranges of their values in the change.
     pub(crate) writes: Vec<(&'a str, Range<usize>)>,
+}
+
+impl<'a> Claims<'a> {
+    /// The keys with their values, from the change that was read.
+    pub(crate) fn values(&self, change: &'a [u8]) -> Vec<(&'a str, &'a [u8])> {
+        self.writes.iter().map(|(key, value)| (*key, &change[value.clone()])).collect()
+    }
+}
+
+/// The checksum in the header of a change that [`read`] has accepted.
+pub(crate) fn checksum(change: &[u8]) -> &[u8] {
+    &change[CHECKSUM]
+}
+
+/// The checksum of the change with this hash.
+pub(crate) fn checksum_of_hash(hash: &[u8]) -> &[u8] {
+    &hash[..CHECKSUM.len()]
+}
+
+/// The hash of a change that [`read`] has accepted; `None` if its checksum is wrong.
+pub(crate) fn hash(change: &[u8]) -> Option<ChangeHash> {
+    let hash: [u8; 32] = Sha256::digest(&change[CHECKSUM.end..]).into();
+    (checksum_of_hash(&hash) == checksum(change)).then_some(ChangeHash(hash))
 }
 
 /// Reads the claims of a change. Time and memory are bounded by the length of the bytes, which the caller bounds.
@@ -238,6 +262,8 @@ impl<'a> Reader<'a> {
 }
 
 const MAGIC: [u8; 4] = [0x85, 0x6f, 0x4a, 0x83];
+/// The first bytes of the hash, which covers all that follows them.
+const CHECKSUM: Range<usize> = 4..8;
 const CHUNK_CHANGE: u8 = 1;
 const COLUMNS_MAX: usize = 16;
 /// A column's specification is its id, one bit for compression, and three bits for its type.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
 use imbl::{OrdMap, Vector};
 
-use crate::change::{self, Position, Write};
+use crate::change::{self, Claims, Position, Write};
 use crate::row::{Row, RowError};
 
 /// Identifies a document and its generation.
@@ -187,21 +187,11 @@ impl Document {
         if sequence > expected {
             return Err(DocumentError::Gap { expected, got: sequence });
         }
-        if change.len() > CHANGE_BYTES_MAX {
-            return Err(DocumentError::TooLarge("change"));
-        }
-        let claims = change::read(change).map_err(DocumentError::Malformed)?;
-        if claims.actor != self.actor.to_bytes() {
-            return Err(DocumentError::Owner);
-        }
-        if claims.sequence != sequence {
-            return Err(DocumentError::Malformed("sequence"));
-        }
+        let claims = self.claims(change)?;
         if claims.dependency != self.head.as_ref().map(AsRef::as_ref) {
             return Err(DocumentError::Diverged(sequence));
         }
-        let writes: Vec<(&str, &[u8])> =
-            claims.writes.iter().map(|(key, value)| (*key, &change[value.clone()])).collect();
+        let writes = claims.values(change);
         let merged = self.admit(&writes)?;
         let encoded = self.encode(&writes);
         if encoded.raw_bytes() != change {
@@ -209,6 +199,21 @@ impl Document {
         }
         self.hold(&encoded);
         Ok(merged)
+    }
+
+    /// Reads a change that claims to be this document's next one.
+    fn claims<'a>(&self, change: &'a [u8]) -> Result<Claims<'a>, DocumentError> {
+        if change.len() > CHANGE_BYTES_MAX {
+            return Err(DocumentError::TooLarge("change"));
+        }
+        let claims = change::read(change).map_err(DocumentError::Malformed)?;
+        if claims.actor != self.actor.to_bytes() {
+            return Err(DocumentError::Owner);
+        }
+        if claims.sequence != self.next_sequence() {
+            return Err(DocumentError::Malformed("sequence"));
+        }
+        Ok(claims)
     }
 
     /// The document's next generation, with the same rows and minimal history. Also returns its changes.
@@ -357,6 +362,9 @@ impl Document {
 
     /// Loads a saved document. It behaves exactly as the saved one would have.
     ///
+    /// Checks every row and the order of the changes. Unlike [`Self::merge`], it does not encode them again, which
+    /// would double the time: they passed that check before they were saved, in a file with checksums.
+    ///
     /// # Errors
     /// The bytes are not those of this document.
     pub fn load(id: DocumentId, bytes: &[u8]) -> Result<Self, DocumentError> {
@@ -369,10 +377,17 @@ impl Document {
             let (length, after) = rest.split_first_chunk().ok_or(DocumentError::Malformed("saved document"))?;
             let length = u32::from_le_bytes(*length) as usize;
             let change = after.get(..length).ok_or(DocumentError::Malformed("saved document"))?;
-            document.merge(document.next_sequence(), change)?;
+            let claims = document.claims(change)?;
+            if claims.dependency.map(change::checksum_of_hash) != document.log.last().map(|last| change::checksum(last))
+            {
+                return Err(DocumentError::Diverged(claims.sequence));
+            }
+            document.admit(&claims.values(change))?;
+            document.index(Bytes::copy_from_slice(change), claims);
             rest = &after[length..];
         }
-        Ok(document)
+        let head = document.log.last().map(|last| change::hash(last).ok_or(DocumentError::Malformed("checksum")));
+        Ok(Self { head: head.transpose()?, ..document })
     }
 
     /// The loaded automerge document with the same changes: for export, and for tests of this module's reading.
@@ -464,8 +479,14 @@ impl Document {
     /// Makes a change, valid here, part of the document.
     fn hold(&mut self, change: &Change) -> Bytes {
         let bytes = Bytes::copy_from_slice(change.raw_bytes());
+        self.index(bytes.clone(), change::read(&bytes).expect("what automerge has written can be read"));
+        self.head = Some(change.hash());
+        bytes
+    }
+
+    /// Appends a change to the log, and points its registers at it.
+    fn index(&mut self, bytes: Bytes, claims: Claims<'_>) {
         let sequence = u32::try_from(self.next_sequence()).expect("a document has fewer changes than operations");
-        let claims = change::read(&bytes).expect("what automerge has written can be read");
         for (key, value) in claims.writes {
             self.operations += 1;
             if key == RESTATED_KEY {
@@ -479,15 +500,12 @@ impl Document {
                 length: u32::try_from(value.len()).expect("changes are bounded"),
             };
             let id = ClusterId::new(key).expect("keys were checked");
-            let before = self.registers.get(&id).map_or(0, |register| register.length as usize);
+            let before = self.registers.insert(id, register).map_or(0, |register| register.length as usize);
             self.live = self.live + usize::from(!value.is_empty()) - usize::from(before > 0);
             self.live_bytes = self.live_bytes + value.len() - before;
-            self.registers.insert(id, register);
         }
         self.history_bytes += bytes.len();
-        self.head = Some(change.hash());
-        self.log.push_back(bytes.clone());
-        bytes
+        self.log.push_back(bytes);
     }
 
     fn live_registers(&self) -> impl Iterator<Item = (&ClusterId, &Register)> + '_ {
