@@ -4,8 +4,8 @@
 //! different uid or timestamp near the start moves no later boundary. A chunk that is already in the pool is reused.
 //! Readers assemble the bytes on demand, and watchers share one assembled copy while they send it.
 //!
-//! Deduplication is invisible: an object's chunks concatenate to its bytes, the pool is not written to snapshots, and
-//! no outcome of a transaction depends on it.
+//! Deduplication is invisible: an object's chunks concatenate to its bytes, and no outcome of a transaction depends on
+//! it. Snapshots keep only the skeletons, which are a function of an object's key and bytes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -53,6 +53,12 @@ pub(crate) enum Body {
 #[derive(Debug)]
 pub(crate) struct Chunk(Box<[u8]>);
 
+impl Chunk {
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 impl PartialEq for Body {
     fn eq(&self, other: &Self) -> bool {
         self.joined() == other.joined()
@@ -90,7 +96,7 @@ impl Body {
         match self {
             Self::Whole(bytes) => Cow::Borrowed(bytes),
             Self::Line(line, kind) => Cow::Borrowed(&line[line::object(kind.as_str(), line.len())]),
-            Self::Filled(shared, values) => skeleton::join(&shared.0, values).into(),
+            Self::Filled(shared, values) => skeleton::start(&shared.0, values, length).into(),
             Self::Cut(chunks, _) => {
                 let mut bytes = Vec::with_capacity(length.min(self.len()));
                 for chunk in chunks {
@@ -148,6 +154,11 @@ impl Pool {
         known.recent_skeletons.truncate(RECENT_SKELETONS_MAX - 1);
         known.recent_skeletons.push_front(Arc::downgrade(&shared));
         Some(Body::Filled(shared, values))
+    }
+
+    /// Interns a skeleton of a snapshot.
+    pub(crate) fn skeleton(&self, bytes: &[u8]) -> Arc<Chunk> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).chunk(bytes)
     }
 
     /// Interns labels and owners. Consecutive objects often have the same few.

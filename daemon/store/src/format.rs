@@ -14,7 +14,7 @@
 //! | 4 | an id keeps its first owner, and a deletion names its workspaces: commands of version 5, ignored rows in snapshots |
 //! | 5 | the founding region adopts the workspaces of a removed region: commands of version 6 |
 //! | 6 | a workspace moves to another group: commands of version 7, rows of version 2, objects in transit in snapshots |
-//! | 7 | the state machine checks budgets, and quotas of whole workspaces: commands of version 8 |
+//! | 7 | the state machine checks budgets, and quotas of whole workspaces: commands of version 8, skeletons in snapshots |
 
 /// The format of the first release, and of a group that was never raised.
 pub const FIRST: u8 = 1;
@@ -32,6 +32,8 @@ pub const WITH_ADOPTION: u8 = 5;
 pub const WITH_MOVES: u8 = 6;
 /// The first format in which the state machine checks [budgets](crate::budget).
 pub const WITH_BUDGETS: u8 = 7;
+/// The first format whose snapshots hold the common part of every workspace's objects once.
+pub const WITH_SKELETONS: u8 = 7;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

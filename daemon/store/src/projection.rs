@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_tree::tree::{Changed, Node};
 
+use crate::event_kind::EventKind;
 use crate::format;
 use crate::key::Key;
 use crate::object::{Draft, Object};
@@ -63,7 +64,9 @@ impl State {
     pub(crate) fn complete_workspaces(&mut self) {
         for key in self.shown.values() {
             let Some(old) = self.objects.get(key) else { continue };
-            if let Some(new) = completed(old).and_then(|draft| Object::new(&draft, old.revision())) {
+            if let Some(new) = completed(old)
+                .and_then(|draft| Object::announced(draft, old.revision(), EventKind::Added, &self.pool, key))
+            {
                 self.content.change(key, old.size(), new.size(), new.revision());
                 self.objects.insert(key.clone(), Arc::new(new));
             }

@@ -76,32 +76,47 @@ pub(crate) fn values(skeleton: &[u8], bytes: &[u8]) -> Option<Box<[u8]>> {
     (*rest == skeleton[done..]).then(|| values.as_slice().into())
 }
 
-/// The inverse of [`split`].
-pub(crate) fn join(skeleton: &[u8], values: &[u8]) -> Vec<u8> {
-    let (mut bytes, mut done) = (Vec::with_capacity(length(skeleton, values)), 0);
+/// Whether there is exactly one value for each place in the skeleton.
+pub(crate) fn fits(skeleton: &[u8], values: &[u8]) -> bool {
+    let holes = |bytes| memchr::memchr_iter(HOLE, bytes).count();
+    holes(skeleton) == holes(values) && values.last().is_none_or(|last| *last == HOLE)
+}
+
+/// The inverse of [`split`], as far as needed for the first `least` bytes.
+pub(crate) fn start(skeleton: &[u8], values: &[u8], least: usize) -> Vec<u8> {
+    let (mut bytes, mut done) = (Vec::with_capacity(skeleton.len() + values.len()), 0);
     for (hole, value) in memchr::memchr_iter(HOLE, skeleton).zip(values.split(|byte| *byte == HOLE)) {
         bytes.extend_from_slice(&skeleton[done..hole]);
         bytes.extend_from_slice(value);
+        if bytes.len() >= least {
+            return bytes;
+        }
         done = hole + 1;
     }
     bytes.extend_from_slice(&skeleton[done..]);
     bytes
 }
 
-/// The length of the result of [`join`].
+/// The length of the whole bytes.
 pub(crate) fn length(skeleton: &[u8], values: &[u8]) -> usize {
     skeleton.len() + values.len() - 2 * memchr::memchr_iter(HOLE, values).count()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{join, length, split, values};
+    use super::{fits, length, split, start, values};
 
     proptest::proptest! {
         #[test]
         fn any_bytes_come_back(text in r#"("uid":"|Time":"|"|:|\\|a|\x00?){0,12}"#) {
             if let Some((skeleton, values)) = split(text.as_bytes()) {
-                assert_eq!((join(&skeleton, &values), length(&skeleton, &values)), (text.clone().into_bytes(), text.len()));
+                assert_eq!(start(&skeleton, &values, usize::MAX), text.as_bytes());
+                assert_eq!(length(&skeleton, &values), text.len());
+                assert!(fits(&skeleton, &values) && !fits(&skeleton, &[&values[..], b"a"].concat()));
+                for least in 0..=text.len() {
+                    let start = start(&skeleton, &values, least);
+                    assert!(start.len() >= least && text.as_bytes().starts_with(&start));
+                }
             }
         }
 

@@ -12,7 +12,7 @@ use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX, SavedDocument};
 use super::SnapshotError;
 use super::v3::{self, Record};
 use crate::apply::GROUPS_MAX;
-use crate::chunk::Body;
+use crate::chunk::{Body, Chunk};
 use crate::content::Changes;
 use crate::format::{self, TooNew};
 use crate::history::{History, HistoryLimits};
@@ -20,6 +20,7 @@ use crate::key::{Key, Scope};
 use crate::object::{Draft, Object, Relations};
 use crate::reservation::{RESERVATIONS_MAX, Reservation};
 use crate::restored::Restored;
+use crate::skeleton;
 use crate::staged::{STAGED_BYTES_MAX, STAGES_MAX, Staged, staged_bytes};
 use crate::state::{Cluster, FIRST_REVISION, ROOT, State};
 use crate::workspace::WORKSPACES;
@@ -78,6 +79,8 @@ pub(super) fn load(
         changes: 0,
         last_changes: None,
         guests: BTreeSet::new(),
+        skeletons: Vec::new(),
+        filled: None,
     };
     while !loading.take(&v3::read(input, &mut buffer)?)? {}
     loading.finish(version)
@@ -100,6 +103,9 @@ struct Loading {
     last_changes: Option<ClusterId>,
     /// The logical clusters that have objects and are not at home here.
     guests: BTreeSet<ClusterId>,
+    /// The skeletons so far; `filled` is that of the next object.
+    skeletons: Vec<Arc<Chunk>>,
+    filled: Option<Arc<Chunk>>,
 }
 
 /// The section of the snapshot that the loader has reached. It never goes back.
@@ -129,7 +135,7 @@ impl Loading {
             Record::Reservation { .. } => Stage::Reservations,
             Record::Ignored { .. } => Stage::Ignored,
             Record::Document { .. } | Record::Part(_) => Stage::Documents,
-            Record::Object { .. } => Stage::Objects,
+            Record::Object { .. } | Record::Skeleton(_) | Record::Filled(_) => Stage::Objects,
             Record::Changes { .. } => Stage::Changes,
             Record::End { .. } => Stage::End,
         };
@@ -159,6 +165,11 @@ impl Loading {
                 self.document(DocumentId { group, ordinal, generation }, incoming, parts)?;
             }
             Record::Part(part) => self.part(part.0)?,
+            Record::Skeleton(skeleton) => self.skeletons.push(self.state.pool.skeleton(skeleton.0)),
+            Record::Filled(number) => {
+                let skeleton = self.skeletons.get(number).filter(|_| self.state.format >= format::WITH_SKELETONS);
+                self.filled = Some(Arc::clone(skeleton.ok_or(SnapshotError::Damaged("a skeleton is missing"))?));
+            }
             Record::Object { .. } => self.object(record)?,
             Record::Changes { cluster, emptied, ref resources } => {
                 let resources = resources.iter().map(|(resource, changed)| (*resource, Revision(*changed))).collect();
@@ -320,15 +331,19 @@ impl Loading {
         if key.resource() != WORKSPACES && !state.is_home(key.cluster_str()) {
             self.guests.insert(key.cluster());
         }
-        let digits = revision.to_string();
-        let quoted = [b"\"", digits.as_bytes(), b"\""].concat();
-        let before = usize::try_from(revision_at).ok().and_then(|at| at.checked_sub(1));
-        if !before.and_then(|at| bytes.0.get(at..)).is_some_and(|from| from.starts_with(&quoted)) {
+        let body = match self.filled.take() {
+            Some(shared) if skeleton::fits(shared.bytes(), bytes.0) => Body::Filled(shared, bytes.0.into()),
+            Some(_) => return Err(SnapshotError::Damaged("an object does not fit its skeleton")),
+            None => state.pool.shared(&key, bytes.0).unwrap_or_else(|| Body::Whole(Bytes::copy_from_slice(bytes.0))),
+        };
+        let (quoted, before) = (format!("\"{revision}\""), (revision_at as usize).checked_sub(1));
+        let has_revision = |at| body.start(at + quoted.len()).get(at..at + quoted.len()) == Some(quoted.as_bytes());
+        if !before.is_some_and(has_revision) {
             return Err(SnapshotError::Damaged("an object does not carry its revision"));
         }
         let object = Object {
             revision: Revision(revision),
-            body: state.pool.shared(&key, bytes.0).unwrap_or_else(|| Body::Whole(Bytes::copy_from_slice(bytes.0))),
+            body,
             revision_at,
             relations: state.pool.relations(Relations {
                 labels: labels.iter().map(|(key, value)| (Box::from(*key), Box::from(*value))).collect(),

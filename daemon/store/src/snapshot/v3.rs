@@ -1,6 +1,7 @@
 //! The snapshot records of version 3 and later, and of version 2, which had no membership. (Version 1 was never
 //! released.) Version 4 changes how Workspaces are rendered, not the records. Version 5 adds the group's format.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
 use hanse_base::id::{ClusterId, GroupId};
@@ -8,6 +9,7 @@ use hanse_tree::documents::Documents;
 use serde::{Deserialize, Serialize};
 
 use super::SnapshotError;
+use crate::chunk::Body;
 use crate::content::Changes;
 use crate::format;
 use crate::object::Object;
@@ -124,6 +126,10 @@ pub(super) enum Record<'a> {
         group: &'a str,
         id: &'a str,
     },
+    /// A skeleton, before the first object that has it. They are numbered from 0. Since [`format::WITH_SKELETONS`].
+    Skeleton(#[serde(borrow)] Blob<'a>),
+    /// The bytes of the `Object` that comes next are the values for the skeleton with this number.
+    Filled(usize),
 }
 
 /// The snapshot version for a state. A group in the first format keeps the old version, because its members may not
@@ -183,8 +189,20 @@ pub(super) fn write(state: &State, output: &mut impl Write) -> io::Result<()> {
     for held in std::iter::once(&state.own).chain(state.others.values()) {
         documents += records.documents(held)?;
     }
+    let mut skeletons = BTreeMap::new();
     for (key, object) in &state.objects {
-        records.object(key.as_bytes(), object)?;
+        match &object.body {
+            Body::Filled(skeleton, values) if state.format >= format::WITH_SKELETONS => {
+                let next = skeletons.len();
+                let number = *skeletons.entry(skeleton.bytes()).or_insert(next);
+                if number == next {
+                    records.write(&Record::Skeleton(Blob(skeleton.bytes())))?;
+                }
+                records.write(&Record::Filled(number))?;
+                records.object(key.as_bytes(), object, values)?;
+            }
+            _ => records.object(key.as_bytes(), object, &object.text())?,
+        }
     }
     let changes = state.content.changes();
     for Changes { cluster, emptied, resources } in &changes {
@@ -246,12 +264,12 @@ impl<W: Write> Records<'_, W> {
         Ok(())
     }
 
-    fn object(&mut self, key: &[u8], object: &Object) -> io::Result<()> {
+    fn object(&mut self, key: &[u8], object: &Object, bytes: &[u8]) -> io::Result<()> {
         self.write(&Record::Object {
             key: Blob(key),
             revision: object.revision.0,
             revision_at: object.revision_at,
-            bytes: Blob(&object.bytes()),
+            bytes: Blob(bytes),
             labels: object.labels().iter().map(|(key, value)| (&**key, &**value)).collect(),
             deleting: object.deleting,
             owners: object.owners().collect(),
