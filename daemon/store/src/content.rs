@@ -11,6 +11,7 @@ use imbl::OrdMap;
 use smol_str::SmolStr;
 
 use crate::key::{Key, Scope};
+use crate::object::Object;
 use counts::{Count, Counts};
 
 /// Object counts and the revisions of the last changes. Entries with a count of zero are removed.
@@ -44,6 +45,40 @@ pub struct Usage {
 }
 
 impl Content {
+    /// Counts objects that come in key order. Equal to [`Content::add`] for each, and several times faster.
+    pub(crate) fn of<'a>(objects: impl Iterator<Item = (&'a Key, &'a Arc<Object>)>) -> Self {
+        let mut totals: Vec<Count> = Vec::new();
+        // Each run of objects with one resource in one place.
+        let (mut clusters, mut namespaces) = (Vec::new(), Vec::new());
+        for (key, object) in objects {
+            let [resource, cluster, namespace, _] = key.parts();
+            let known = totals.last().map(|last| &last.resource).filter(|last| ***last == *resource);
+            let resource = known.map_or_else(|| resource.into(), Arc::clone);
+            let one = Count { resource, number: 1, bytes: object.size() as u64, changed: object.revision() };
+            if namespace != WHOLE {
+                let one = Count { bytes: 0, changed: Revision::default(), ..one.clone() };
+                extend(&mut namespaces, (cluster, namespace), one);
+            }
+            extend(&mut clusters, (cluster, WHOLE), one.clone());
+            match totals.last_mut().filter(|last| last.resource == one.resource) {
+                Some(last) => last.add(&one),
+                None => totals.push(one),
+            }
+        }
+        clusters.append(&mut namespaces);
+        clusters.sort_by_key(|(place, _)| *place);
+        let places = clusters.chunk_by(|one, next| one.0 == next.0).map(|runs| {
+            let (cluster, namespace) = runs[0].0;
+            (place(cluster, namespace), Counts::of(runs.iter().map(|(_, count)| count.clone())))
+        });
+        Self {
+            totals: totals.iter().map(|count| (Arc::clone(&count.resource), count.number)).collect(),
+            places: places.collect(),
+            emptied: OrdMap::new(),
+            newest: totals.into_iter().map(|count| (count.resource, count.changed)).collect(),
+        }
+    }
+
     /// Counts an object that was created at the revision.
     pub(crate) fn add(&mut self, key: &Key, size: usize, revision: Revision) {
         let [resource, cluster, namespace, _] = key.parts();
@@ -76,9 +111,7 @@ impl Content {
             return drop(self.places.insert(place, Counts::Few(Arc::from([by]))));
         };
         if let Some(count) = counts.get(&by.resource) {
-            by.number += count.number;
-            by.bytes += count.bytes;
-            by.changed = by.changed.max(count.changed);
+            by.add(count);
         }
         counts.set(by);
     }
@@ -266,6 +299,14 @@ pub(crate) struct Changes<'a> {
     pub(crate) emptied: Revision,
     /// The last change of each resource that has objects in it, ordered by resource.
     pub(crate) resources: Vec<(&'a str, Revision)>,
+}
+
+/// Adds a count to the last run if it continues that, or else begins a new run.
+fn extend<P: PartialEq>(runs: &mut Vec<(P, Count)>, place: P, count: Count) {
+    match runs.last_mut().filter(|(last, run)| *last == place && run.resource == count.resource) {
+        Some((_, run)) => run.add(&count),
+        None => runs.push((place, count)),
+    }
 }
 
 fn place(cluster: &str, namespace: &str) -> ContentScope {

@@ -35,6 +35,7 @@ impl State {
             owned.replace(key, None, Some(object));
         }
         self.content.check(&content);
+        assert_eq!(Content::of(self.objects.iter()), content, "a load counts the same");
         let descriptions = self.objects.iter().filter(|(key, _)| key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX));
         let inactive = descriptions.filter(|(_, object)| is_inactive(object)).map(|(key, _)| key.cluster());
         assert!(inactive.eq(self.inactive.iter().cloned()), "each inactive logical cluster is known");

@@ -22,6 +22,14 @@ pub(super) struct Count {
     pub(super) changed: Revision,
 }
 
+impl Count {
+    pub(super) fn add(&mut self, other: &Self) {
+        self.number += other.number;
+        self.bytes += other.bytes;
+        self.changed = self.changed.max(other.changed);
+    }
+}
+
 /// Counts, sorted by resource. No count is zero.
 #[derive(Debug, Clone)]
 pub(super) enum Counts {
@@ -45,6 +53,13 @@ impl PartialEq for Counts {
 impl Eq for Counts {}
 
 impl Counts {
+    /// From counts that are sorted by resource.
+    pub(super) fn of(mut sorted: impl Iterator<Item = Count>) -> Self {
+        let mut counts = Self::Few(sorted.by_ref().take(FEW_MAX).collect());
+        sorted.for_each(|count| counts.set(count));
+        counts
+    }
+
     pub(super) fn get(&self, resource: &str) -> Option<&Count> {
         match self {
             Self::Few(few) => few.get(position(few, resource).ok()?),

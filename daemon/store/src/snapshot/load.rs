@@ -13,7 +13,7 @@ use super::SnapshotError;
 use super::v3::{self, Record};
 use crate::apply::GROUPS_MAX;
 use crate::chunk::{Body, Chunk};
-use crate::content::Changes;
+use crate::content::{Changes, Content};
 use crate::format::{self, TooNew};
 use crate::history::{History, HistoryLimits};
 use crate::key::{Key, Scope};
@@ -150,6 +150,9 @@ impl Loading {
         }
         if self.stage <= Stage::Documents && stage > Stage::Documents {
             self.load_documents()?;
+        }
+        if self.stage <= Stage::Objects && stage > Stage::Objects {
+            self.state.content = Content::of(self.state.objects.iter());
         }
         self.stage = stage;
         match *record {
@@ -352,7 +355,7 @@ impl Loading {
             deleting,
             held,
         };
-        state.content.add(&key, object.size(), object.revision);
+
         state.owned.replace(&key, None, Some(&object));
         if deleting && key.resource() == "namespaces" {
             state.ending_namespaces.insert(key.clone());
