@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::sync::Arc;
+use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
@@ -73,6 +74,7 @@ pub(super) fn load(
         stage: Stage::Restored,
         documents: 0,
         saved: Vec::new(),
+        tree: None,
         parts_left: 0,
         staging: None,
         staged_left: 0,
@@ -91,8 +93,10 @@ struct Loading {
     state: State,
     stage: Stage,
     documents: u64,
-    /// The documents of one group, buffered until those of the next group start.
-    saved: Vec<SavedDocument>,
+    /// The documents, by group.
+    saved: Vec<Vec<SavedDocument>>,
+    /// Builds the tree from them while the objects are read.
+    tree: Option<JoinHandle<Result<State, SnapshotError>>>,
     /// The number of parts of the current document that are still to be read.
     parts_left: u32,
     /// The logical cluster whose staged objects are being read; `staged_left` of them are still to come.
@@ -149,7 +153,8 @@ impl Loading {
             return Err(SnapshotError::Damaged("a part of a document is missing"));
         }
         if self.stage <= Stage::Documents && stage > Stage::Documents {
-            self.load_documents()?;
+            let (state, saved) = (self.state.clone(), std::mem::take(&mut self.saved));
+            self.tree = Some(thread::Builder::new().name("load-tree".into()).spawn(|| with_documents(state, saved))?);
         }
         if self.stage <= Stage::Objects && stage > Stage::Objects {
             self.state.content = Content::of(self.state.objects.iter());
@@ -165,7 +170,7 @@ impl Loading {
             Record::Ignored { group, id } => self.ignored(group, id)?,
             Record::Document { group, ordinal, generation, incoming, parts } => {
                 let group = GroupId::new(group).or(Err(SnapshotError::Damaged("a document's group is not an id")))?;
-                self.document(DocumentId { group, ordinal, generation }, incoming, parts)?;
+                self.document(DocumentId { group, ordinal, generation }, incoming, parts);
             }
             Record::Part(part) => self.part(part.0)?,
             Record::Skeleton(skeleton) => self.skeletons.push(self.state.pool.skeleton(skeleton.0)),
@@ -275,46 +280,24 @@ impl Loading {
         Ok(())
     }
 
-    fn document(&mut self, id: DocumentId, incoming: bool, parts: u32) -> Result<(), SnapshotError> {
-        if self.saved.last().is_some_and(|last| last.id.group != id.group) {
-            self.load_documents()?;
+    fn document(&mut self, id: DocumentId, incoming: bool, parts: u32) {
+        let document = SavedDocument { id, incoming, bytes: Vec::new() };
+        match self.saved.last_mut().filter(|last| last[0].id.group == document.id.group) {
+            Some(last) => last.push(document),
+            None => self.saved.push(vec![document]),
         }
-        self.saved.push(SavedDocument { id, incoming, bytes: Vec::new() });
         self.parts_left = parts;
         self.documents += 1;
-        Ok(())
     }
 
     fn part(&mut self, part: &[u8]) -> Result<(), SnapshotError> {
-        let (Some(document), Some(left)) = (self.saved.last_mut(), self.parts_left.checked_sub(1)) else {
+        let (Some(document), Some(left)) =
+            (self.saved.last_mut().and_then(|last| last.last_mut()), self.parts_left.checked_sub(1))
+        else {
             return Err(SnapshotError::Damaged("a part belongs to no document"));
         };
         document.bytes.extend_from_slice(part);
         self.parts_left = left;
-        Ok(())
-    }
-
-    /// Puts the documents of one group into the state, and their rows into the tree.
-    fn load_documents(&mut self) -> Result<(), SnapshotError> {
-        let saved = std::mem::take(&mut self.saved);
-        let Some(group) = saved.first().map(|document| document.id.group.clone()) else { return Ok(()) };
-        let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
-            .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        let rows = self.state.counting(&group, documents.shared_rows());
-        self.state.tree.put_all(rows);
-        let others = &mut self.state.others;
-        if group == self.state.group {
-            // The group's own documents come first, and only once.
-            if !self.state.own.is_empty() || !others.is_empty() {
-                return Err(SnapshotError::Damaged("the groups' documents are out of order"));
-            }
-            self.state.own = documents;
-            return Ok(());
-        }
-        if others.get_max().is_some_and(|(last, _)| *last >= group) || others.len() >= GROUPS_MAX {
-            return Err(SnapshotError::Damaged("the groups' documents are out of order"));
-        }
-        others.insert(group, documents);
         Ok(())
     }
 
@@ -380,6 +363,10 @@ impl Loading {
     /// Checks that the records are consistent, and rebuilds the derived data.
     fn finish(self, version: u8) -> Result<State, SnapshotError> {
         let mut state = self.state;
+        if let Some(tree) = self.tree {
+            let loaded = tree.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            (state.tree, state.own, state.others) = (loaded.tree, loaded.own, loaded.others);
+        }
         if self.guests.iter().any(|id| state.transit(id).is_none()) {
             return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
         }
@@ -418,6 +405,31 @@ impl Loading {
         state.count_budgets();
         Ok(state)
     }
+}
+
+/// Puts the documents of all groups into the state, and their rows into the tree.
+fn with_documents(mut state: State, saved: Vec<Vec<SavedDocument>>) -> Result<State, SnapshotError> {
+    for (position, saved) in saved.into_iter().enumerate() {
+        let group = saved[0].id.group.clone();
+        // The group's own documents come first.
+        let is_in_order = match state.others.get_max() {
+            _ if group == state.group => position == 0,
+            last => last.is_none_or(|(last, _)| *last < group) && state.others.len() < GROUPS_MAX,
+        };
+        if !is_in_order {
+            return Err(SnapshotError::Damaged("the groups' documents are out of order"));
+        }
+        let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
+            .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
+        let rows = state.counting(&group, documents.shared_rows());
+        state.tree.put_all(rows);
+        if group == state.group {
+            state.own = documents;
+        } else {
+            state.others.insert(group, documents);
+        }
+    }
+    Ok(state)
 }
 
 fn cluster_id(text: &str) -> Result<ClusterId, SnapshotError> {
