@@ -214,6 +214,7 @@ async fn starting<T>(start: impl Future<Output = T>) -> T {
 /// The running components and tasks of a daemon.
 struct Daemon {
     data: PathBuf,
+    home: Arc<dyn Home>,
     api: Arc<Api>,
     group: Group,
     mesh: Mesh,
@@ -352,7 +353,8 @@ impl Daemon {
         ));
         let (data, api, group) = (config.data.clone(), Arc::clone(api), group.clone());
         let restart = node.forwarding.fence().restart.subscribe();
-        Self { data, api, group, mesh, restart, stop_work, work, stop_peers, peers, watched, _beats: beats }
+        let home = Arc::clone(&node.home);
+        Self { data, home, api, group, mesh, restart, stop_work, work, stop_peers, peers, watched, _beats: beats }
     }
 
     /// Shuts down gracefully.
@@ -362,6 +364,8 @@ impl Daemon {
         self.work.spawn_boxed(answered(Arc::clone(&self.api)));
         finish(&mut self.work, "work", WORK_END_MAX).await;
         let status = self.group.status();
+        // The process ends or executes itself anew, which frees a large state much faster than its destructors.
+        std::mem::forget(self.home.read_local());
         self.group.shutdown().await;
         log_position::note(&self.data, &self.group, &mut None).await;
         if status.voters.len() > 1 {
