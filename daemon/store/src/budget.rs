@@ -25,7 +25,7 @@ use crate::format;
 use crate::state::{ROOT, State};
 use crate::txn::{Operation, Precondition, Refusal, Txn};
 
-/// The id of the parent of all home workspaces. Like `root`, it has no default budget.
+/// The id of the parent of all home workspaces. After its deletion, its successors are `homes-2`, `homes-3` and so on.
 pub const HOMES: &str = "homes";
 /// A subtree that exceeds a budget by this part of it did not get there by its own writes: the budget is newer.
 const OVERDRAWN_SHARE: u64 = 16;
@@ -62,6 +62,13 @@ impl fmt::Display for Excess {
     }
 }
 
+/// The defaults that apply to the workspace with this id. `root` and the parent of all home workspaces have none.
+#[must_use]
+pub fn defaults_of<'a>(id: &str, defaults: &'a Limits) -> &'a Limits {
+    let first = id.split_once('-').filter(|(_, round)| round.parse::<u64>().is_ok()).map_or(id, |(first, _)| first);
+    if id == ROOT || first == HOMES { &Limits::NONE } else { defaults }
+}
+
 impl Txn {
     /// Makes the transaction subject to budgets. A group in an older format cannot check them, so `state` decides.
     ///
@@ -87,8 +94,7 @@ impl State {
     /// The limits of a workspace's subtree: its annotations, and the defaults for the rest.
     #[must_use]
     pub fn limits(&self, id: &ClusterId, defaults: &Limits) -> Limits {
-        let has_defaults = ![ROOT, HOMES].contains(&id.as_str());
-        self.budget(id).or(if has_defaults { defaults } else { &Limits::NONE })
+        self.budget(id).or(defaults_of(id.as_str(), defaults))
     }
 
     /// What a workspace and its descendants use: in this region, and in the others as far as they have reported it.

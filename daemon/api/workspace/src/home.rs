@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::metadata;
+use hanse_store::budget::HOMES;
 use hanse_store::format::WITH_MOVES;
 use hanse_store::state::{ROOT, State};
 use http::StatusCode;
@@ -33,8 +34,6 @@ use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
 use hanse_api_verbs::response_format::ResponseFormat;
 
-/// The id and name of the parent of all home workspaces.
-const HOMES: &str = "homes";
 /// The query parameter of a forwarded request that names the region that the user came by.
 const CAME_BY: &str = "cameBy";
 
