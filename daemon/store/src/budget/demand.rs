@@ -69,7 +69,7 @@ impl State {
         match operation {
             Operation::Put(key, draft) => self.demand_of_object(key, draft),
             Operation::CreateWorkspace(new) => Some(self.demand_of_workspace(new)),
-            Operation::UpdateWorkspace { id, content, deleting: false, .. } => {
+            Operation::UpdateWorkspace { id, content, .. } => {
                 let node = self.tree.get(id)?;
                 let (bytes, is_edit) = enlargement(node.row.content.len(), content.len())?;
                 Some(Demand { is_edit, ..Demand::new(node.parent.clone()?, Use { derived: bytes, ..Use::default() }) })
