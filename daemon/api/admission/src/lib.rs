@@ -11,7 +11,7 @@
 //! transaction, so the state machine enforces them exactly under concurrent writes.
 //!
 //! The server's own rules are in `write_rules` and `kcp_rules`. The permissions that a write needs beyond its verb are
-//! in `permission`.
+//! in `permission`. [`budget`] commits a write within the budgets of its subtrees.
 //!
 //! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
 //! result.
@@ -23,6 +23,7 @@
 mod activation;
 mod attributes;
 mod authorizer;
+pub mod budget;
 mod compiled;
 mod condition;
 mod environment;

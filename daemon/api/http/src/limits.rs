@@ -1,8 +1,8 @@
 //! The limits of the API server in one place, each with the behaviour at the limit.
 
-use hanse_store::budget::Limits;
-
 use std::time::Duration;
+
+use hanse_store::budget::Limits;
 
 /// The limits that the platform's owner sets for workspaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

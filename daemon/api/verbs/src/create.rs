@@ -12,6 +12,7 @@ use crate::call::Call;
 use crate::namespace_defaults::NamespaceTemplate;
 use crate::response_format::ResponseFormat;
 use crate::write::{Desired, Write, WriteResult};
+use hanse_api_admission::budget::Charge;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::Response;
 use hanse_api_http::limits::ATTEMPTS_MAX;
@@ -96,13 +97,6 @@ async fn propose(
     let mut preconditions = write_rules::create_preconditions(call, key)?;
     let own = (!conditions.is_empty()).then(|| preconditions.clone());
     preconditions.extend(conditions);
-    if dry_run {
-        let rehearsed = call.home.read_linearizable().await?.rehearse(&preconditions);
-        return rehearsed.map_or_else(
-            |refusal| Err(write_rules::refused(call, key, refusal)),
-            |()| stored_object::unstored(&draft),
-        );
-    }
     let mut operations = vec![Operation::Put(key.clone(), draft.clone())];
     operations.extend(beside);
     if write_rules::is_namespace(call.kind) {
@@ -111,13 +105,23 @@ async fn propose(
         let objects = beginning.objects(key.name(), &*call.services.random)?;
         operations.extend(objects.into_iter().map(|(key, draft)| Operation::Put(key, draft)));
     }
+    if dry_run {
+        let state = call.home.read_linearizable().await?;
+        let rehearsed = state.rehearse(&preconditions).and_then(|()| Charge::Full.check(call, &state, &operations));
+        return rehearsed.map_or_else(
+            |refusal| Err(write_rules::refused(call, key, refusal)),
+            |()| stored_object::unstored(&draft),
+        );
+    }
     let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
-    match call.home.submit(txn).await? {
+    match Charge::Full.submit(call, txn).await? {
         Outcome::Done { first, .. } => stored(&draft, first),
         Outcome::Refused(refusal) => {
             // An input of the object's status changed meanwhile. Report a conflict, so that the next attempt recomputes
             // it.
-            if let Some(own) = own.filter(|_| !matches!(refusal, Refusal::OverQuota { .. } | Refusal::Malformed { .. }))
+            let is_final =
+                matches!(refusal, Refusal::OverQuota { .. } | Refusal::OverBudget(_) | Refusal::Malformed { .. });
+            if let Some(own) = own.filter(|_| !is_final)
                 && call.home.read_linearizable().await?.rehearse(&own).is_ok()
             {
                 return Err(write_rules::modified(call.subject(key.name())));
