@@ -20,8 +20,9 @@ use super::content;
 use super::create::{self, projected, refused};
 use super::parent_admission::ParentAdmission;
 use super::row_write::{RowWrite, may_set_system_fields};
-use super::{RowView, Sender, merge, orphan, row};
+use super::{RowView, Sender, budget, merge, orphan, row};
 use hanse_api_admission::Operation;
+use hanse_api_admission::budget::Charge;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::{forwarded_response, with_warnings};
@@ -365,14 +366,20 @@ async fn here(
         let before = content::of_row(&old);
         let deleting = metadata::is_deleting(&old);
         let (object, warnings) =
-            RowWrite::begin(call, sender, &intent.options, Some(old), desired).await?.finish().await?;
-        let content = content::of_row(&object);
-        if content == before || intent.options.dry_run {
+            RowWrite::begin(call, sender, &intent.options, Some(old.clone()), desired).await?.finish().await?;
+        let (parent, content) = (key.cluster(), content::of_row(&object));
+        budget::admit(call, (&parent, key.name()), &object, &old).await?;
+        let (id, version, is_same) = (row.id.clone(), row.version, content == before);
+        let operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting }];
+        let charge = budget::charge(call, &object, &old);
+        if intent.options.dry_run && !is_same {
+            let fits = charge.check(call, &call.home.read_local(), &operations);
+            fits.map_err(|refusal| refused(call, key.name(), &parent, refusal))?;
+        }
+        if intent.options.dry_run || is_same {
             return answered(form, &Bytes::from(object.to_string()), row.version, &warnings).map(Some);
         }
-        let (id, version) = (row.id.clone(), row.version);
-        let operation = txn::Operation::UpdateWorkspace { id, version, content, deleting };
-        if let Some(bytes) = submit(call, key, &row, vec![], vec![operation]).await?.or_written(&object) {
+        if let Some(bytes) = submit(call, key, &row, charge, vec![], operations).await?.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }
     }
@@ -421,10 +428,11 @@ pub(crate) async fn submit(
     call: &Call<'_>,
     key: &Key,
     row: &RowView,
+    charge: Charge,
     preconditions: Vec<Precondition>,
     operations: Vec<txn::Operation>,
 ) -> Result<RowOutcome, ApiError> {
-    let last = match call.home.submit(Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
+    let last = match charge.submit(call, Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
         Outcome::Done { last, .. } => last,
         Outcome::Refused(Refusal::Changed { .. }) => return Ok(RowOutcome::Overtaken),
         Outcome::Refused(Refusal::NotHome { cluster })
@@ -446,8 +454,11 @@ pub(crate) fn rehearse(
     row: &RowView,
     operations: Vec<txn::Operation>,
 ) -> Result<Bytes, ApiError> {
+    let fits = Charge::Full.check(call, state, &operations);
     let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations };
-    let next = state.rehearsed(txn).map_err(|refusal| refused(call, key.name(), &key.cluster(), refusal))?;
+    let next = fits
+        .and_then(|()| state.rehearsed(txn))
+        .map_err(|refusal| refused(call, key.name(), &key.cluster(), refusal))?;
     let shown = projected(&next, &row.id).ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
     let mut object = parsed(&shown)?;
     set_revision(&mut object, state, key);
@@ -530,7 +541,8 @@ async fn delete_here(
         let content = content::of_row(&object);
         let mut operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting: true }];
         let preconditions = mark_cluster(call, &state, &found.row.id, &mut operations)?;
-        if let Some(bytes) = submit(call, key, &found.row, preconditions, operations).await?.or_written(&object) {
+        let outcome = submit(call, key, &found.row, Charge::Exempt, preconditions, operations).await?;
+        if let Some(bytes) = outcome.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }
     }

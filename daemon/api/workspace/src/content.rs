@@ -9,6 +9,7 @@ use hanse_schema::kinds::by_kind;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::text;
+use hanse_store::budget::ANNOTATION_PREFIX;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::ROOT;
@@ -257,8 +258,8 @@ pub fn root_objects(url: &str, root_ca: &str, now_ms: u64, random: &dyn Random) 
     first_objects(&new, random).expect("root's first objects are within all limits")
 }
 
-/// Restores server-set fields that a server-side apply has pruned. Rows have no field managers before their first
-/// apply, so kubectl and Argo CD take ownership of all existing fields.
+/// Restores server-set fields and budgets that a server-side apply has pruned. Rows have no field managers before their
+/// first apply, so kubectl and Argo CD take ownership of all existing fields.
 pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
     let missing = |field: &str| -> Vec<(&String, &str)> {
         let texts = old["metadata"][field]
@@ -266,7 +267,11 @@ pub(super) fn keep_system_fields(user: &User, object: &mut Value, old: &Value) {
             .into_iter()
             .flatten()
             .filter_map(|(key, text)| Some((key, text.as_str()?)));
-        let is_system = |key: &str| is_reserved(user, key) || [OWNER_ANNOTATION, REGION_LABEL].contains(&key);
+        let is_system = |key: &str| {
+            is_reserved(user, key)
+                || key.starts_with(ANNOTATION_PREFIX)
+                || [OWNER_ANNOTATION, REGION_LABEL].contains(&key)
+        };
         texts.filter(|(key, _)| is_system(key) && object["metadata"][field].get(key).is_none()).collect()
     };
     let (annotations, labels) = (missing("annotations"), missing("labels"));

@@ -15,8 +15,9 @@ use super::content::{self, NewCluster};
 use super::parent_admission::is_strict;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inheritance;
-use super::{Sender, merge, placement, types, whereabouts};
+use super::{Sender, budget, merge, placement, types, whereabouts};
 use crate::spec::WorkspaceSpec;
+use hanse_api_admission::budget::Charge;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
 use hanse_api_export::defaults;
@@ -185,6 +186,7 @@ async fn here(
         // Report validation errors before permission errors.
         row.write.validate()?;
         let inherited = inherited.as_ref().map_err(ApiError::clone)?;
+        budget::admit(call, (parent, metadata::name(row.write.object())), row.write.object(), row.write.old()).await?;
         row.approve().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
         match make(call, object, inherited, (parent, id), options.dry_run).await {
@@ -219,8 +221,6 @@ pub(super) async fn make(
     let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);
     let view = call.home.read_local();
-    // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
-    let reserved = dry_run || reserve(call, &view, parent, id, name).await?;
     let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
     let new = NewCluster {
         id,
@@ -244,24 +244,52 @@ pub(super) async fn make(
         id: id.clone(),
         parent: parent.clone(),
         name: name.to_owned(),
-        reserved,
+        reserved: true,
         content: content::of_row(object),
         objects,
     };
-    let txn = Txn { time_ms: call.now_ms(), preconditions, operations: vec![Operation::CreateWorkspace(workspace)] };
+    let mut operations = vec![Operation::CreateWorkspace(workspace)];
+    expect_budget(call, (parent, name), &operations).await?;
+    // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
+    let reserved = dry_run || reserve(call, &view, parent, id, name).await?;
+    if let Some(Operation::CreateWorkspace(workspace)) = operations.first_mut() {
+        workspace.reserved = reserved;
+    }
+    let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
     if dry_run {
         let next = view.rehearsed(txn).map_err(|refusal| refused(call, name, parent, refusal))?;
         return unstored(projected(&next, id));
     }
-    let last = match call.home.submit(txn).await? {
+    let last = match Charge::Full.submit(call, txn).await? {
         Outcome::Done { last, .. } => last,
         Outcome::Refused(Refusal::Exists { what }) if what == id.as_str() => {
+            return repeated(call, (parent, id), name).await;
+        }
+        // The state machine checks budgets before names.
+        Outcome::Refused(Refusal::OverBudget(_)) if call.home.read_local().tree().child(parent, name).is_some() => {
             return repeated(call, (parent, id), name).await;
         }
         Outcome::Refused(refusal) => return Err(refused(call, name, parent, refusal)),
     };
     let state = call.home.read_from(last, REVISION_TIMEOUT).await?;
     projected(&state, id).ok_or_else(not_shown)
+}
+
+/// Checks the budgets before the name is reserved, because a reservation would block the next attempt. Leaves a taken
+/// name to the transaction.
+async fn expect_budget(
+    call: &Call<'_>,
+    (parent, name): (&ClusterId, &str),
+    operations: &[Operation],
+) -> Result<(), ApiError> {
+    if Charge::Full.check(call, &call.home.read_local(), operations).is_ok() {
+        return Ok(());
+    }
+    let state = call.home.read_linearizable().await?;
+    if state.tree().child(parent, name).is_some() {
+        return Ok(());
+    }
+    Charge::Full.check(call, &state, operations).map_err(|refusal| refused(call, name, parent, refusal))
 }
 
 fn not_shown() -> ApiError {

@@ -27,8 +27,8 @@
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
 //!
-//! Reading order: `content`, `types`, `placement`, `row_write`, `create`, `change`, `arrival`, `relocate`, `orphan`,
-//! `merge`, `whereabouts`; then `restore`, and `system_objects` with `survival` and `shard_write`.
+//! Reading order: `content`, `types`, `placement`, `row_write`, `budget`, `create`, `change`, `arrival`, `relocate`,
+//! `orphan`, `merge`, `whereabouts`; then `restore`, and `system_objects` with `survival` and `shard_write`.
 
 pub mod adoption;
 pub mod content;
@@ -39,6 +39,7 @@ pub mod survival;
 pub mod system_objects;
 
 pub mod arrival;
+pub mod budget;
 mod change;
 mod create;
 pub mod home;

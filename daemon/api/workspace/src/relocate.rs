@@ -14,7 +14,8 @@ use serde_json::{Value, json};
 use super::change::{Outbound, RowOutcome, elsewhere, expect_row, rehearse, settled, submit};
 use super::create::reserve;
 use super::row_write::RowWrite;
-use super::{Sender, arrival, content, orphan, row, types};
+use super::{Sender, arrival, budget, content, orphan, row, types};
+use hanse_api_admission::budget::Charge;
 use hanse_api_admission::write_rules;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::rule::{Action, TENANCY};
@@ -90,7 +91,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             response::warn(&mut response, &warnings);
             return Ok(response);
         }
-        match submit(call, &key, &row, vec![], operations).await? {
+        match submit(call, &key, &row, Charge::Full, vec![], operations).await? {
             RowOutcome::Shown(bytes) => {
                 let mut response = form.object(StatusCode::OK, &bytes)?;
                 response.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
@@ -138,8 +139,10 @@ async fn admitted(
         types::resolve(call, place.0, &by_id).await?;
     }
     let desired = Desired { object: old.clone(), managed: true, warnings: Vec::new() };
-    let (mut object, mut warnings) = RowWrite::begin(call, sender, options, Some(old), desired).await?.finish().await?;
+    let (mut object, mut warnings) =
+        RowWrite::begin(call, sender, options, Some(old.clone()), desired).await?.finish().await?;
     warnings.extend(arrival::admit(call, sender, options, place, &mut object).await?);
+    budget::admit(call, place, &object, &old).await?;
     warnings.dedup();
     Ok((object, warnings))
 }
