@@ -214,6 +214,8 @@ pub enum RequestKind {
     WhoCan,
     /// `/move`: creates, gets or deletes the move of a logical cluster to another region.
     Move(Verb),
+    /// `/budget`: the budgets that a logical cluster draws on, and their use.
+    Budget,
     /// The version of the API.
     Version,
     /// `/metrics`: the daemon's metrics.
@@ -297,21 +299,22 @@ impl Request {
         Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
     }
 
-    /// Builds an opaque request if the path names a mounted cluster. `/access/who-can` and `/move` are excepted,
-    /// because this server serves them.
+    /// Builds an opaque request if the path names a mounted cluster. `/access/who-can`, `/move` and `/budget` are
+    /// excepted, because this server serves them.
     pub fn mounted(path: &str, query: &str, is_mounted: impl Fn(&ClusterText) -> bool) -> Option<Self> {
         let (target, rest) = split_target(path).ok()?;
-        (matches!(&target, Target::Cluster(text) if is_mounted(text)) && !matches!(rest, "/access/who-can" | "/move"))
-            .then(|| Self {
-                lifecycle: None,
-                export: None,
-                identity: None,
-                target,
-                kind: RequestKind::Mounted,
-                query: Query::default(),
-                rest: if rest.is_empty() { "/" } else { rest }.to_owned(),
-                raw_query: query.to_owned(),
-            })
+        (matches!(&target, Target::Cluster(text) if is_mounted(text))
+            && !matches!(rest, "/access/who-can" | "/move" | "/budget"))
+        .then(|| Self {
+            lifecycle: None,
+            export: None,
+            identity: None,
+            target,
+            kind: RequestKind::Mounted,
+            query: Query::default(),
+            rest: if rest.is_empty() { "/" } else { rest }.to_owned(),
+            raw_query: query.to_owned(),
+        })
     }
 
     /// Whether the request uses a tunnel. Tunnels have separate limits, so that a slow cluster holds no permit of a
@@ -435,6 +438,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["access", "exports"] => RequestKind::MyExports,
         ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
+        ["budget"] if matches!(target, Target::Cluster(_)) => RequestKind::Budget,
         ["move"] if matches!(target, Target::Cluster(_)) => {
             return match method.as_str() {
                 "GET" => Ok(RequestKind::Move(Verb::Get)),

@@ -126,6 +126,9 @@ async fn route_non_resource(
         (RequestKind::Move(_), RouteTarget::Here(located)) => {
             Box::pin(moves::respond(services, admission, &mut authenticated, &located.cluster)).await
         }
+        (RequestKind::Budget, RouteTarget::Here(located)) => {
+            Box::pin(hanse_api_workspace::budget::respond(services, &located.cluster)).await
+        }
         (RequestKind::AgentPlace, RouteTarget::Here(located)) => agent::place(services, &authenticated.user, located),
         (RequestKind::Mounted, RouteTarget::Here(located)) => {
             Box::pin(mounted::respond(services, authenticated, &located.cluster)).await
@@ -139,8 +142,10 @@ async fn route_non_resource(
             Box::pin(agent::connect(services, &authenticated, &located.cluster)).await
         }
         (kind, RouteTarget::Elsewhere(located))
-            if matches!(kind, RequestKind::WhoCan | RequestKind::Move(_) | RequestKind::Agent(..))
-                || authenticated.request.export.is_some() =>
+            if matches!(
+                kind,
+                RequestKind::WhoCan | RequestKind::Move(_) | RequestKind::Budget | RequestKind::Agent(..)
+            ) || authenticated.request.export.is_some() =>
         {
             Box::pin(forwarding::forward(services, authenticated, located)).await
         }

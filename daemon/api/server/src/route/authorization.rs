@@ -116,7 +116,7 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     let located = find(services, text, authenticated).await?;
     // The replica did not know the workspace yet when the request was parsed.
     if text.as_str().contains(':')
-        && !matches!(authenticated.request.kind, RequestKind::WhoCan | RequestKind::Move(_))
+        && !matches!(authenticated.request.kind, RequestKind::WhoCan | RequestKind::Move(_) | RequestKind::Budget)
         && mount::reference(&services.federation.local().read_local(), &located.cluster).is_some()
     {
         return Err(ApiError::Unavailable("the workspace has just been mounted, please try again".to_owned()));
@@ -227,7 +227,11 @@ pub(super) fn is_question(request: &Request) -> bool {
 pub(super) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
         RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
-        RequestKind::Discovery(_) | RequestKind::OpenApi(_) | RequestKind::WhoCan | RequestKind::Move(_) => true,
+        RequestKind::Discovery(_)
+        | RequestKind::OpenApi(_)
+        | RequestKind::WhoCan
+        | RequestKind::Move(_)
+        | RequestKind::Budget => true,
         _ => false,
     }
 }

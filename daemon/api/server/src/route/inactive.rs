@@ -55,7 +55,9 @@ fn is_for_revoking(request: &Request) -> bool {
                 || verb != "create" && (group == RBAC || WAYS_IN.contains(&(group, resource)))
         }
         RequestKind::Mounted => request.rest == MOUNT_PAGE,
-        kind => matches!(kind, RequestKind::Discovery(_) | RequestKind::WhoCan | RequestKind::Move(_)),
+        kind => {
+            matches!(kind, RequestKind::Discovery(_) | RequestKind::WhoCan | RequestKind::Move(_) | RequestKind::Budget)
+        }
     }
 }
 
