@@ -6,6 +6,7 @@ use hanse_api_kinds::shard::{self, FORMAT, SETTINGS};
 use hanse_api_kinds::stored_object::set_annotation;
 use hanse_base::id::GroupId;
 use hanse_schema::metadata;
+use hanse_store::budget::{Limits, Measure};
 use hanse_store::key::Scope;
 use hanse_store::record;
 use hanse_store::state::State;
@@ -32,6 +33,8 @@ pub struct Settings {
     pub objects_max: u64,
     /// Its limit of bytes in a workspace; 0 is none.
     pub bytes_max: u64,
+    /// Its default budgets; `None` for a version without budgets.
+    pub budgets: Option<Limits>,
 }
 
 impl Settings {
@@ -40,7 +43,13 @@ impl Settings {
     pub fn new(limits: &WorkspaceLimits, egress: &str) -> Self {
         let egress = Sha256::digest(egress).iter().take(8).fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
         let (objects_max, bytes_max) = (limits.objects_max, limits.bytes_max);
-        Self { egress: format!("{egress:016x}"), objects_max, bytes_max, ..Self::default() }
+        Self {
+            egress: format!("{egress:016x}"),
+            objects_max,
+            bytes_max,
+            budgets: Some(limits.budgets),
+            ..Self::default()
+        }
     }
 
     /// The settings on a region's Shard.
@@ -50,7 +59,12 @@ impl Settings {
 
     /// What a workspace loses, or may lose, on its way from these settings to those of the region `to`.
     pub(super) fn losses(&self, there: &Self, to: &GroupId) -> Vec<String> {
+        let is_tighter = self
+            .budgets
+            .zip(there.budgets)
+            .is_some_and(|(own, other)| Measure::ALL.into_iter().any(|measure| other.of(measure) < own.of(measure)));
         let all = [
+            (is_tighter, "has lower default budgets: compare [workspaces.budget] with `hanse ws budget`"),
             (self.encrypts && !there.encrypts, "does not encrypt its data at rest"),
             (self.audits && !there.audits, "writes no audit log"),
             (self.has_oidc && !there.has_oidc, "has no OIDC issuers: users who log in by them lose their access"),
@@ -112,5 +126,8 @@ mod tests {
         assert_eq!(safe.losses(&plain, &us), ["region us does not encrypt its data at rest"]);
         assert!(plain.losses(&safe, &us).is_empty());
         assert!(plain.losses(&Settings::new(&limits, "b"), &us)[0].contains("[egress]"));
+        let generous = Settings { budgets: Some(super::Limits::NONE), ..Settings::new(&limits, "a") };
+        assert!(generous.losses(&plain, &us)[0].contains("lower default budgets"));
+        assert!(plain.losses(&generous, &us).is_empty());
     }
 }
