@@ -289,6 +289,7 @@ impl Node {
             service_accounts: true,
             default_roles: Some(hanse_api_authz::defaults::objects),
             signer: signer::of(self.api.authenticator()),
+            budgets: self.config.workspaces.budgets,
             controller_metrics: Arc::clone(&self.controller_metrics),
         };
         let (home, clock) = (Arc::clone(&self.home), Arc::clone(&self.clock));

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
+use hanse_store::budget::Limits;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -32,6 +33,8 @@ const CIRCLE_WAITING_MAX: usize = 1_000;
 pub(crate) struct Collection<'a> {
     pub(crate) state: &'a State,
     pub(crate) crds: &'a mut Crds,
+    /// The default budgets.
+    pub(crate) budgets: Limits,
     pub(crate) batch: Batch,
     pub(crate) wall_ms: u64,
 }
@@ -91,7 +94,7 @@ impl Collection<'_> {
                 Owner::Unresolved => return Verdict::Unresolved,
                 Owner::Misplaced => {
                     if gone.is_none() {
-                        misplaced::report(self.state, &mut self.batch, self.wall_ms, key, &value, reference);
+                        misplaced::report(self, key, &value, reference);
                     }
                     return Verdict::Stays;
                 }
@@ -148,7 +151,7 @@ impl Collection<'_> {
         for reference in loose {
             let place = (&key.cluster(), key.namespace());
             if is_elsewhere(self.state, place, reference, self.crds) {
-                misplaced::report(self.state, &mut self.batch, self.wall_ms, key, value, reference);
+                misplaced::report(self, key, value, reference);
             }
         }
     }
@@ -162,12 +165,13 @@ impl Collection<'_> {
 pub(crate) fn abandoned(
     state: &State,
     crds: &mut Crds,
+    budgets: Limits,
     cluster: &ClusterId,
     gone: DeletedOwner<'_>,
     task: &mut Task,
     now: Now,
 ) -> Step {
-    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
+    let mut bench = Collection { state, crds, budgets, batch: task.batch(), wall_ms: now.wall_ms };
     walk(&mut bench, cluster, gone.uid, &mut task.walk, |bench, key| {
         bench.judge(key, Some(gone));
         false
@@ -181,20 +185,27 @@ pub(crate) fn abandoned(
 
 /// The next step for an object that was created with owners or whose owners changed. Also returns whether the kind of
 /// one owner is unknown.
-pub(crate) fn dependent(state: &State, crds: &mut Crds, key: &Key, task: &Task, now: Now) -> (Step, bool) {
-    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
+pub(crate) fn dependent(
+    state: &State,
+    crds: &mut Crds,
+    budgets: Limits,
+    key: &Key,
+    task: &Task,
+    now: Now,
+) -> (Step, bool) {
+    let mut bench = Collection { state, crds, budgets, batch: task.batch(), wall_ms: now.wall_ms };
     let verdict = bench.judge(key, None);
     let step = if bench.batch.is_empty() { Step::Gone } else { bench.into_step() };
     (step, verdict == Verdict::Unresolved)
 }
 
 /// The next step for an owner with the `orphan` or `foregroundDeletion` finalizer.
-pub(crate) fn waiting(state: &State, crds: &mut Crds, key: &Key, task: &mut Task, now: Now) -> Step {
+pub(crate) fn waiting(state: &State, crds: &mut Crds, budgets: Limits, key: &Key, task: &mut Task, now: Now) -> Step {
     let Some(object) = state.get(key).filter(|object| object.awaits_collection()) else { return Step::Gone };
     let value = parse(&object.bytes());
     let (cluster, uid) = (key.cluster(), metadata::uid(&value).to_owned());
     let orphans = metadata::finalizers(&value).any(|finalizer| finalizer == FINALIZER_ORPHAN);
-    let mut bench = Collection { state, crds, batch: task.batch(), wall_ms: now.wall_ms };
+    let mut bench = Collection { state, crds, budgets, batch: task.batch(), wall_ms: now.wall_ms };
     walk(&mut bench, &cluster, &uid, &mut task.walk, |bench, dependent| {
         if orphans { bench.free(dependent, &uid) } else { bench.blocks(dependent, (key, &uid)) }
     });

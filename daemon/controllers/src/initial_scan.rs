@@ -3,6 +3,7 @@
 //!
 //! The scan walks indexes, in slices. It parses an object only if an index suggests that the object needs work.
 
+use hanse_store::budget::Limits;
 use hanse_store::key::{Key, Scope};
 use hanse_store::owned::Dependent;
 use hanse_store::state::State;
@@ -141,7 +142,7 @@ impl InitialScan {
 /// The item of an object with owners, if the collector would change it.
 pub(crate) fn dependent(state: &State, key: &Key, triggers: &mut Triggers, now: Now) -> Option<Item> {
     let crds = &mut triggers.crds;
-    let mut bench = Collection { state, crds, batch: Batch::new(1), wall_ms: now.wall_ms };
+    let mut bench = Collection { state, crds, budgets: Limits::NONE, batch: Batch::new(1), wall_ms: now.wall_ms };
     let verdict = bench.judge(key, None);
     if !bench.batch.is_empty() {
         return Some(Item::Dependent(key.clone()));

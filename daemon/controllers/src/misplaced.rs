@@ -3,17 +3,17 @@
 
 use hanse_schema::metadata;
 use hanse_store::key::Key;
-use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
-use crate::batch::Batch;
+use crate::collector::Collection;
 use crate::namespace::NAMESPACES;
 use crate::object::{CLUSTER_ANNOTATION, draft, written_time};
 use crate::reference::Reference;
 
-/// Adds the Event to the batch, once for each pair of object and owner.
-pub(crate) fn report(state: &State, batch: &mut Batch, wall_ms: u64, key: &Key, object: &Value, owner: &Reference<'_>) {
+/// Adds the Event to the batch, once for each pair of object and owner, unless it would exceed a budget.
+pub(crate) fn report(collection: &mut Collection<'_>, key: &Key, object: &Value, owner: &Reference<'_>) {
+    let state = collection.state;
     let cluster = key.cluster();
     let namespace = if key.namespace().is_empty() { "default" } else { key.namespace() };
     let uid = metadata::uid(object);
@@ -27,7 +27,7 @@ pub(crate) fn report(state: &State, batch: &mut Batch, wall_ms: u64, key: &Key, 
     if !lives || state.get(&event).is_some() || state.cluster(&cluster).is_some_and(|it| it.deleting) {
         return;
     }
-    let time = written_time(wall_ms);
+    let time = written_time(collection.wall_ms);
     let text = |field: &str| object[field].as_str().unwrap_or_default();
     let message = format!(
         "ownerRef [{}/{}, namespace: {}, name: {}, uid: {}] does not exist in namespace {:?}",
@@ -72,7 +72,10 @@ pub(crate) fn report(state: &State, batch: &mut Batch, wall_ms: u64, key: &Key, 
     });
     let draft = draft(&value);
     let bytes = draft.bytes.len();
-    batch.push(Operation::Put(event, draft), bytes);
+    let operation = Operation::Put(event, draft);
+    if state.expect_budget(std::slice::from_ref(&operation), &collection.budgets).is_ok() {
+        collection.batch.push(operation, bytes);
+    }
 }
 
 /// The 64-bit FNV-1a hash of the texts, for deterministic names.

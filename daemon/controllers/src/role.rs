@@ -2,6 +2,9 @@
 //! own.
 //!
 //! The rules and their order are upstream's (k8s.io/kubernetes/pkg/controller/clusterroleaggregation).
+//!
+//! Many small roles can select one large one, so the copies must fit the budgets. A role that does not fit gains no
+//! rules, but loses those that are revoked. It waits for a change of any role, or for the next retry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,9 +12,11 @@ use hanse_base::id::ClusterId;
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
+use hanse_store::budget::{Demand, Limits};
 use hanse_store::key::{Key, Scope};
-use hanse_store::object::Object;
+use hanse_store::object::{Draft, Object};
 use hanse_store::state::State;
+use hanse_store::txn::Operation;
 use serde_json::{Map, Value, json};
 
 use crate::managed::Write;
@@ -52,19 +57,59 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
         }
         roles.entry(metadata::name(&role).to_owned()).or_insert(role);
     }
-    let mut batch = task.batch();
+    let (mut batch, mut revocations) = (task.batch(), task.batch());
+    let (mut total, mut waits) = (None, false);
     for (key, object) in state.list(&scope, None).filter(|(_, role)| aggregates(role)) {
-        if batch.is_full() {
+        if batch.is_full() || revocations.is_full() {
             break;
         }
         let role = &roles[key.name()];
         let Some(rules) = rules(role, &roles) else { continue };
-        let changed = with_rules(role, rules, now.wall_ms);
-        batch.replace(key, object, draft(&changed));
+        let kept = without_revoked(role, &rules);
+        let mut changed = with_rules(role, rules, now.wall_ms);
+        let whole = draft(&changed);
+        if fits(state, &settings.budgets, &mut total, key, &whole) {
+            batch.replace(key, object, whole);
+        } else {
+            waits = true;
+            let Some(kept) = kept else { continue };
+            changed = with_rules(role, kept, now.wall_ms);
+            revocations.replace(key, object, draft(&changed));
+        }
         // Later roles see this update. Otherwise two roles that aggregate each other would swap rules forever.
         roles.insert(key.name().to_owned(), changed);
     }
-    if batch.is_empty() { Step::Gone } else { Step::Submit(batch.into_txn(now.wall_ms)) }
+    if !revocations.is_empty() {
+        Step::Submit(revocations.into_txn(now.wall_ms))
+    } else if !batch.is_empty() {
+        batch.into_txn(now.wall_ms).budgeted(state, settings.budgets).map_or(Step::Rest, Step::Submit)
+    } else if waits {
+        Step::Rest
+    } else {
+        Step::Gone
+    }
+}
+
+/// Whether a role fits the budgets together with the `total` demand of the roles before it. If so, it joins the total.
+fn fits(state: &State, defaults: &Limits, total: &mut Option<Demand>, key: &Key, role: &Draft) -> bool {
+    let Some(mut demand) = state.demands(&[Operation::Put(key.clone(), role.clone())]).pop() else { return true };
+    if let Some(before) = total.as_ref() {
+        demand.adds = demand.adds + before.adds;
+        demand.is_edit &= before.is_edit;
+    }
+    let has_room = state.expect_demand(&demand, defaults).is_ok();
+    if has_room {
+        *total = Some(demand);
+    }
+    has_room
+}
+
+/// The role's present rules that are among the desired ones. `None` if all are.
+fn without_revoked(role: &Value, desired: &[Value]) -> Option<Vec<Value>> {
+    let has = role["rules"].as_array().filter(|has| !has.is_empty())?;
+    let desired: BTreeSet<String> = desired.iter().map(Value::to_string).collect();
+    let kept: Vec<Value> = has.iter().map(written).filter(|rule| desired.contains(&rule.to_string())).collect();
+    (kept.len() < has.len()).then_some(kept)
 }
 
 /// The desired rules of a role. `None` if it is not aggregated, already has them, has an invalid selector, or would

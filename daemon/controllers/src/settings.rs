@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
+use hanse_store::budget::Limits;
 use serde_json::Value;
 
 use crate::controller_metrics::ControllerMetrics;
@@ -21,6 +22,8 @@ pub struct Settings {
     pub default_roles: Option<fn() -> Vec<Value>>,
     /// `None`: approved signing requests wait for a signer outside the daemon.
     pub signer: Option<Arc<dyn Signer>>,
+    /// The default budgets of subtrees.
+    pub budgets: Limits,
     /// The controllers' metrics.
     pub controller_metrics: Arc<ControllerMetrics>,
 }

@@ -63,6 +63,8 @@ pub enum Item {
     ClusterPath(ClusterId),
     /// The aggregated ClusterRoles of a logical cluster.
     Roles(ClusterId),
+    /// The next attempt for all aggregated ClusterRoles that exceed a budget.
+    RoleRetry,
     /// A signing request that may be due for its certificate.
     Certificate(Key),
     /// Old certificate signing requests.
@@ -75,7 +77,12 @@ impl Item {
     /// The logical cluster that the item works on; `None` for an item of the whole group.
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         match self {
-            Self::CascadingDeletion | Self::Expiry | Self::InitialScan | Self::Signing | Self::Staged => None,
+            Self::CascadingDeletion
+            | Self::Expiry
+            | Self::InitialScan
+            | Self::RoleRetry
+            | Self::Signing
+            | Self::Staged => None,
             Self::Cluster(id)
             | Self::Arrival(id)
             | Self::Abandoned { cluster: id, .. }

@@ -158,6 +158,7 @@ impl WorkQueue {
             }
             let Some((_, item)) = self.ready.pop_first() else { break };
             let Some(task) = self.tasks.get_mut(&item) else { continue };
+            let budgets = self.triggers.settings.budgets;
             let step = match &item {
                 Item::CascadingDeletion => workspace::begin(state, task, now),
                 Item::Cluster(id) => workspace::step(state, id, task, now),
@@ -175,16 +176,23 @@ impl WorkQueue {
                 }
                 Item::ClusterPath(id) => cluster_path::step(state, id, task, now),
                 Item::Roles(cluster) => role::step(state, cluster, &self.triggers.settings, task, now),
+                Item::RoleRetry => {
+                    self.retry_roles(state, now);
+                    continue;
+                }
                 Item::Certificate(key) => certificate::step(state, key, &self.triggers.settings, task, now),
                 Item::Signing => self.signing.step(state, task, now),
                 Item::Staged => staged::step(state, now),
                 Item::Abandoned { cluster, namespace, uid } => {
                     let gone = DeletedOwner { namespace, uid };
-                    collector::abandoned(state, &mut self.triggers.crds, cluster, gone, task, now)
+                    collector::abandoned(state, &mut self.triggers.crds, budgets, cluster, gone, task, now)
                 }
-                Item::Waiting { key, .. } => collector::waiting(state, &mut self.triggers.crds, key, task, now),
+                Item::Waiting { key, .. } => {
+                    collector::waiting(state, &mut self.triggers.crds, budgets, key, task, now)
+                }
                 Item::Dependent(key) => {
-                    let (step, unresolved) = collector::dependent(state, &mut self.triggers.crds, key, task, now);
+                    let (step, unresolved) =
+                        collector::dependent(state, &mut self.triggers.crds, budgets, key, task, now);
                     if unresolved {
                         self.triggers.unresolved(key);
                     }
@@ -274,6 +282,15 @@ impl WorkQueue {
         }
     }
 
+    /// Enqueues the roles that wait for room in a budget. They share one timer, so that they do not count as runnable.
+    fn retry_roles(&mut self, state: &State, now: Now) {
+        self.tasks.remove(&Item::RoleRetry);
+        let waiting: Vec<Item> = self.tasks.keys().filter(|item| matches!(item, Item::Roles(_))).cloned().collect();
+        for item in waiting {
+            self.call(state, item, now);
+        }
+    }
+
     fn open(&mut self, item: Item, due: Duration) {
         self.triggers.opened(&item);
         self.tasks.insert(item.clone(), Task::new());
@@ -300,6 +317,9 @@ impl WorkQueue {
                     self.ready.insert((until, item.clone()));
                 } else {
                     task.stage = Stage::Resting { until };
+                }
+                if matches!(item, Item::Roles(_)) && !self.tasks.contains_key(&Item::RoleRetry) {
+                    self.open(Item::RoleRetry, now.monotonic + REST_MAX);
                 }
             }
             // A change since the step found nothing to do may have created new work.

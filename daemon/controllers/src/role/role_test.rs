@@ -1,10 +1,13 @@
 //! Roles that are made of others.
 
+use hanse_store::budget::{Limits, Measure};
+use hanse_store::format;
 use hanse_store::key::Key;
+use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use super::CLUSTER_ROLES;
-use crate::rig_test::{Group, key, object};
+use crate::rig_test::{Group, cluster, key, object, workspace};
 use crate::settings::Settings;
 use crate::work_queue::WorkQueue;
 
@@ -140,4 +143,35 @@ fn default_roles_are_selected_with_what_stored_ones_add_to_them() {
     group.put(&role_key("view"), &role("view", "to-edit", &[rule("get", "own")]));
     group.settle();
     assert_eq!(rules(&group, "made"), json!([rule("get", "own")]), "a stored role replaces the default one");
+}
+
+#[test]
+fn a_role_that_exceeds_a_budget_loses_rules_at_once_and_gains_them_when_there_is_room() {
+    let mut group = Group::new();
+    group.apply(vec![Operation::RaiseFormat { to: format::NEWEST, roster: 0 }]);
+    let budgets = Limits::NONE.with(Measure::Bytes, 25_000);
+    group.work_queue = WorkQueue::new(Settings { budgets, ..Settings::default() });
+    group.create_workspace("w", "root", &workspace());
+    let at = |name: &str| key(CLUSTER_ROLES, "w", "", name);
+    let (kept, revoked, large) = (rule("get", "a"), rule("get", "b"), rule("get", &"x".repeat(10_000)));
+    group.put(&at("source"), &role("source", "a", &[kept.clone(), revoked]));
+    for name in ["one", "two"] {
+        group.put(&at(name), &made_of(name, &["a"]));
+    }
+    group.settle();
+    let whole = [kept.clone(), large];
+    group.put(&at("source"), &role("source", "a", &whole));
+    assert_eq!(group.settle(), 2, "one transaction revokes, one aggregates, and none is refused");
+    assert_eq!(group.get(&at("one")).unwrap()["rules"], json!(whole));
+    assert_eq!(group.get(&at("two")).unwrap()["rules"], json!([kept]));
+
+    let mut content = workspace();
+    content["metadata"]["annotations"] = json!({"budget.hanse.dev/bytes": "1Mi"});
+    let version = group.state().tree().get(&cluster("w")).unwrap().row.version;
+    let content = content.to_string().into();
+    group.apply(vec![Operation::UpdateWorkspace { id: cluster("w"), version, content, deleting: false }]);
+    group.now.monotonic += std::time::Duration::from_secs(61);
+    group.settle();
+    assert_eq!(group.get(&at("two")).unwrap()["rules"], json!(whole));
+    assert_eq!(group.work_queue.waiting(), 0);
 }
