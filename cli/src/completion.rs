@@ -37,7 +37,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
             (Tree::fetch(&client, parent)?.json()["nodes"].take(), "path")
         }
         ["ws"]
-        | ["ws", "use" | "tree" | "move"]
+        | ["ws", "use" | "tree" | "move" | "budget"]
         | ["ws", "move", .., "--to"]
         | [.., "-w" | "--under"]
         | ["grant" | "revoke", _, _] => {

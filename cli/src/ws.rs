@@ -1,6 +1,7 @@
 //! `hanse ws`: switches kubectl between workspaces. It uses the same two contexts as kcp's plugin, so the two tools can
 //! be mixed.
 
+mod budget;
 pub(crate) mod progress;
 pub(crate) mod relocation;
 
@@ -70,6 +71,8 @@ enum Verb {
     },
     /// Move a workspace to another region while it is used, or to another path
     Move(relocation::Relocation),
+    /// Show or set what a workspace may use together with its descendants
+    Budget(budget::Budget),
     /// The paths that a word can become, for shells
     #[command(hide = true)]
     Complete { word: Option<String> },
@@ -119,6 +122,7 @@ impl Ws {
             Some(Verb::Use { path }) => enter(kube, path, as_json),
             Some(Verb::Tree { path }) => tree(kube, path.as_deref(), as_json),
             Some(Verb::Move(relocation)) => relocation.run(kube, as_json),
+            Some(Verb::Budget(budget)) => budget.run(kube, as_json),
             Some(Verb::Complete { word }) => complete(kube, word.as_deref().unwrap_or_default()),
             Some(Verb::Create { name, of_type, region, survives, enter: enters }) => {
                 let (parent, mut workspace) = (resolve(kube, ".")?, json!({"metadata": {"name": name}}));
