@@ -4,6 +4,7 @@
 
 mod act;
 mod adoption;
+mod budget;
 mod deletion;
 mod determinism;
 mod format;
