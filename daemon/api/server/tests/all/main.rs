@@ -10,6 +10,7 @@ mod access;
 mod access_table;
 mod audit;
 mod away;
+mod budgets;
 mod content;
 mod crds;
 mod delete;
