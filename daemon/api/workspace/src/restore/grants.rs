@@ -113,6 +113,11 @@ fn granted(resource: &str, bytes: &[u8]) -> BTreeSet<String> {
             let claims = items(&object["spec"]["permissionClaims"]).iter();
             claims.filter(|claim| claim["state"] == "Accepted").map(Value::to_string).collect()
         }
-        _ => items(&object["subjects"]).iter().map(|subject| format!("{} {subject}", object["roleRef"])).collect(),
+        // A published copy has only these fields.
+        _ => {
+            let (role, is_local) = (&object["roleRef"]["name"], object["roleRef"]["kind"] == "Role");
+            let grant = |to: &Value| format!("{role} {is_local} {} {} {}", to["kind"], to["namespace"], to["name"]);
+            items(&object["subjects"]).iter().map(grant).collect()
+        }
     }
 }
