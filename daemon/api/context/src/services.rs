@@ -21,6 +21,7 @@ use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::CrdCache;
 use hanse_api_mount::concurrency_limit::ConcurrencyLimit;
 use hanse_api_mount::tunnels::Tunnels;
+use hanse_api_publication::index::SourceIndex;
 use hanse_api_publication::region_keys::RegionKeys;
 
 /// The shared services. Each daemon has one instance.
@@ -37,6 +38,8 @@ pub struct Services {
     pub authenticator: Authenticator,
     /// The public keys that other regions publish.
     pub region_keys: Arc<RegionKeys>,
+    /// The index of what this region publishes.
+    pub source_index: SourceIndex,
     /// The port to other regions.
     pub federation: Arc<dyn Federation>,
     /// The source of timestamps and timeouts.

@@ -10,7 +10,8 @@ pub struct WorkspaceLimits {
     /// Maximum age at which the copy of another region's access rules is used while that region is unreachable. Above
     /// it: 503.
     pub copy_age_max: Duration,
-    /// Maximum bytes of that copy. Above it, the copy omits large objects.
+    /// Maximum bytes of that copy, unless the daemon's memory allows less. Above it, the copy omits the objects of
+    /// tenants who publish much.
     pub copy_bytes_max: u64,
     /// Maximum objects in one logical cluster, excluding events; 0 is unlimited. At the limit, creates get 403.
     pub objects_max: u64,

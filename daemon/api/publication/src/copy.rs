@@ -64,10 +64,15 @@ pub(crate) fn lacks_objects(state: &State, group: &GroupId) -> bool {
     state.list(&marks, None).any(|(key, _)| !ClusterId::new(key.namespace()).is_ok_and(has_left))
 }
 
-/// The number of objects omitted from the copy for lack of space.
+/// The number of objects omitted from the copy for lack of space. Many of one logical cluster count as a few.
 #[must_use]
 pub fn left_out(state: &State, group: &GroupId) -> u64 {
     state.count(&scope(group, LEFT_OUT, None))
+}
+
+/// The number of markers of one logical cluster.
+pub(crate) fn left_out_of(state: &State, group: &GroupId, cluster: &ClusterId) -> u64 {
+    state.count(&scope(group, LEFT_OUT, Some(cluster)))
 }
 
 /// The logical cluster of one of the omitted objects.
@@ -92,12 +97,12 @@ pub fn is_whole(state: &State, cluster: &ClusterId) -> bool {
         || state.get(&overflow_key(group)).is_none() && state.list(&marks, None).all(|(key, _)| is_of_schema(key))
 }
 
-/// The key of an omitted object's marker.
+/// The key of an omitted object's marker. With an empty name it represents any number of objects.
 pub(crate) fn mark_key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
     key(group, LEFT_OUT, cluster, &format!("{resource}/{}", hashed(name)))
 }
 
-/// The key of the overflow marker, which represents all omitted objects beyond the limit on markers.
+/// The key of the overflow marker, which represents omitted objects of any logical cluster.
 pub(crate) fn overflow_key(group: &GroupId) -> Key {
     key(group, LEFT_OUT, &place(group), "any").expect("the name of a group is a segment")
 }

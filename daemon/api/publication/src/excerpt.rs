@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::SELECTING_CLAIMS;
 use hanse_schema::metadata;
+use hanse_schema::value::items;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -69,7 +70,8 @@ pub fn scope(resource: &str, cluster: Option<&ClusterId>) -> Scope {
     Scope { resource: resource.to_owned(), cluster: cluster.cloned(), namespace: None }
 }
 
-/// The published fields of an object; `None` if other regions do not need the object.
+/// The published fields of an object; `None` if other regions do not need the object. Whether they need a schema or
+/// a conversion depends on the exports: see [`crate::index`].
 pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
     let (resource, provides) = (key.resource(), state.count(&scope(EXPORTS, Some(&key.cluster()))) > 0);
     if OF_PROVIDERS.contains(&resource) && !provides || resource == SERVICE_ACCOUNTS && object.deleting() {
@@ -78,6 +80,8 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
     let object: Value = serde_json::from_slice(&object.bytes()).ok()?;
     let mut metadata = json!({"name": metadata::name(&object)});
     Some(match resource {
+        // In `root`, it replaces the default binding of its name.
+        CLUSTER_ROLE_BINDINGS if items(&object["subjects"]).is_empty() && key.cluster_str() != ROOT => return None,
         CLUSTER_ROLE_BINDINGS => {
             json!({"metadata": metadata, "roleRef": object["roleRef"], "subjects": object["subjects"]})
         }
@@ -91,6 +95,9 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
                 .flatten()
                 .filter(|rule| provides || counts_elsewhere(rule))
                 .collect();
+            if rules.is_empty() && !may_replace_default(key.name()) {
+                return None;
+            }
             json!({"metadata": metadata, "rules": rules})
         }
         LOGICAL_CLUSTERS => {
@@ -127,6 +134,20 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
         _ if object["webhooks"].is_array() => json!({"metadata": metadata, "webhooks": object["webhooks"]}),
         _ => json!({"metadata": metadata, "spec": object["spec"]}),
     })
+}
+
+/// The excerpt of a ClusterRoleBinding without the fields that follow from the others. Every workspace has one.
+pub(crate) fn short_binding(binding: &Value) -> Value {
+    let mut subjects = items(&binding["subjects"]).to_vec();
+    for subject in subjects.iter_mut().filter_map(Value::as_object_mut) {
+        subject.retain(|field, _| field != "apiGroup");
+    }
+    json!({"metadata": binding["metadata"], "roleRef": {"name": binding["roleRef"]["name"]}, "subjects": subjects})
+}
+
+/// Whether a default role may have this name. A stored role takes that role's rules away, even if it has none itself.
+fn may_replace_default(name: &str) -> bool {
+    name.starts_with("system:") || ["cluster-admin", "admin", "edit", "view"].contains(&name)
 }
 
 /// Whether other regions need a rule. They authorize only non-resource URLs, kcp's kinds and impersonation. The caller

@@ -1,7 +1,7 @@
 //! Publications: the few objects that other regions need while their home is unreachable, copied into every region.
 //!
-//! They are a logical cluster's access rules (ClusterRoles and their bindings), WorkspaceTypes, exports with their
-//! schemas, the admission policies and webhooks of providers, mounts, and each region's Shard with its public keys.
+//! They are a logical cluster's access rules (ClusterRoles and their bindings), WorkspaceTypes, exports with the
+//! schemas that they name, the admission policies and webhooks of providers, mounts, and each region's Shard with its public keys.
 //! `excerpt` has the exact list.
 //!
 //! Promise: each group is the only writer of its publications. The leader of every other group lists them, follows
@@ -14,12 +14,18 @@
 //!
 //! It must not know how the copies are used: authorization, admission and exports read them.
 //!
-//! Reading order: `excerpt`, `parameters`, `message`, `source`, [`copy`], [`stay`], `intake`, [`mirror`],
-//! [`lag`], `region_keys`.
+//! Tenants share a copy fairly: `pages` sends small changes ahead of bulk, and `intake` keeps a reserve for small
+//! tenants.
+//!
+//! Reading order: `excerpt`, `parameters`, `index`, `message`, `rank`, `pages`, `source`, [`copy`], [`stay`], `intake`,
+//! [`mirror`], [`lag`], `region_keys`.
 
 pub mod excerpt;
+pub mod index;
 pub mod message;
+mod pages;
 pub mod parameters;
+mod rank;
 pub mod source;
 
 pub mod copy;

@@ -2,6 +2,7 @@
 //! target; a daemon that does not know it responds with 404.
 
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
+use hanse_store::key::Key;
 use http_body_util::{BodyExt, Limited};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -30,6 +31,10 @@ pub enum PublicationRequest {
     List {
         /// The last item of the previous page; `None` for the first page.
         after: Option<(String, ClusterId, String)>,
+        /// The most that a small tenant publishes, for the ranks of the items. Older versions send none.
+        small_bytes: Option<u64>,
+        /// Selects the items with a better rank than this. The last item of a page may have any.
+        before_rank: Option<u8>,
     },
     /// Requests the changes after a revision. Waits at most `wait_ms` for the first change.
     Changes {
@@ -37,6 +42,12 @@ pub enum PublicationRequest {
         after: Revision,
         /// The time that the response may wait for a change.
         wait_ms: u64,
+        /// As in [`PublicationRequest::List`]. Its presence tells that the sender returns a [`Rest`].
+        small_bytes: Option<u64>,
+        /// Asks for small tenants' changes after this revision ahead of the cursor.
+        seen: Option<Revision>,
+        /// The rest of the previous page.
+        rest: Option<Rest>,
     },
     /// Requests the revision of the last change, as a page without items. Waits at most `wait_ms` while it equals
     /// `known`. Older versions respond with 400.
@@ -55,6 +66,17 @@ pub enum PublicationRequest {
     },
 }
 
+/// The place at which a page of changes has ended, because they brought along more objects than it holds.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Rest {
+    /// The revision of the last of these changes.
+    pub(crate) until: Revision,
+    /// The last key that was sent.
+    pub(crate) after: Key,
+    /// Whether all parameters are being sent.
+    pub(crate) renews: bool,
+}
+
 /// The response to a [`PublicationRequest`].
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Page {
@@ -64,6 +86,13 @@ pub struct Page {
     pub items: Vec<Item>,
     /// Whether the page was full.
     pub(crate) more: bool,
+    /// In a page of changes: the revision up to which the source has looked for changes to send ahead. Older versions
+    /// send none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) newest: Option<Revision>,
+    /// What the next request for changes must return.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rest: Option<Rest>,
     /// Logical clusters that have moved to the group, with their epochs. A page of changes has all their publications.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) arrivals: Vec<(ClusterId, Epoch)>,
@@ -88,6 +117,9 @@ pub struct Item {
     /// `None`: nothing is published under this name.
     #[serde(deserialize_with = "alone")]
     pub object: Option<Value>,
+    /// The rank of the logical cluster; 0 if it is unknown.
+    #[serde(default)]
+    pub(crate) rank: u8,
 }
 
 /// Parses an object separately. Parsed as part of its page, an object just below the parser's depth limit would make

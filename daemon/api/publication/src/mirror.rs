@@ -20,9 +20,10 @@ use tokio::time::Instant;
 
 use crate::copy;
 use crate::excerpt::PUBLISHED;
-use crate::intake::Intake;
+use crate::intake::Space;
 pub use crate::message::PublicationError;
-use crate::message::{Page, PublicationRequest, ask};
+use crate::message::{Item, Page, PublicationRequest, Rest, ask};
+use crate::rank::BEST;
 use crate::region_keys;
 use crate::stay::{self, Stay};
 use hanse_api_http::federation::Federation;
@@ -37,6 +38,8 @@ const GATHER: Duration = Duration::from_millis(50);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval for checking for free space while objects are omitted.
 const ROOM_EVERY: Duration = Duration::from_secs(2);
+/// The interval for listing while objects are omitted and none would fit. A marker of many objects outlives them.
+const RELIST_EVERY: Duration = Duration::from_secs(3600);
 /// The most deletions or marks in one transaction, and logical clusters in one question.
 const BATCH_MAX: usize = 1_000;
 /// The least time between two searches for the publications that moves have made obsolete.
@@ -47,15 +50,26 @@ const STRANDED_KEPT: Duration = Duration::from_secs(5);
 /// The interval for checking whether the rest of a removed region's copy is still in use.
 const REMOVAL_EVERY: Duration = Duration::from_secs(1);
 
+/// The last item of a page of a list.
+type ListPosition = Option<(String, ClusterId, String)>;
+
 /// Follows one group.
 pub struct PublicationMirror {
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
     group: GroupId,
     confirm_every: Duration,
-    bytes_max: u64,
+    space: Space,
     /// The revision that the copy has reached, if it is ahead of the stored cursor.
     position: Option<Revision>,
+    /// The rest of the page that has reached `position`.
+    rest: Option<Rest>,
+    /// The revision up to which changes have had their chance to come ahead of the cursor.
+    seen: Option<Revision>,
+    /// Whether the source of the last changes sends any ahead, and this group's format. The copy's content depends on
+    /// both.
+    versions: Option<(bool, u8)>,
+    listed: Instant,
     /// Whether the last step succeeded.
     is_following: bool,
     created: Instant,
@@ -77,8 +91,12 @@ impl PublicationMirror {
             clock,
             group,
             confirm_every,
-            bytes_max: limits.copy_bytes_max,
+            space: Space::new(limits.copy_bytes_max),
             position: None,
+            rest: None,
+            seen: None,
+            versions: None,
+            listed: Instant::now(),
             is_following: false,
             created: Instant::now(),
             swept: None,
@@ -115,37 +133,49 @@ impl PublicationMirror {
         let state = self.state().await?;
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
         let lacks_objects = copy::lacks_objects(&state, &self.group);
-        let can_be_completed = lacks_objects && self.intake(&state).has_room();
-        let obsolete = self.obsolete(&state);
+        let can_be_completed = lacks_objects
+            && (self.space.intake(&*self.federation, &state, &self.group).can_take_more()
+                || self.listed.elapsed() >= RELIST_EVERY);
+        let (obsolete, own_format) = (self.obsolete(&state), state.format());
         drop(state);
         self.delete(&fence, obsolete).await?;
         let Some(cursor) = cursor.filter(|cursor| cursor.resources == *PUBLISHED && !can_be_completed) else {
-            self.position = None;
             return self.list(&fence).await;
         };
         let wait = if lacks_objects { wait.min(ROOM_EVERY) } else { wait };
         let after = self.position.take().unwrap_or(cursor.revision);
         let wait_ms = u64::try_from(wait.as_millis()).unwrap_or(u64::MAX);
-        let page = match self.ask(&PublicationRequest::Changes { after, wait_ms }, wait).await {
+        let (rest, seen) = (self.rest.take(), self.seen.or(Some(after)));
+        let is_rest = rest.is_some();
+        let question =
+            PublicationRequest::Changes { after, wait_ms, small_bytes: Some(self.small_bytes()), seen, rest };
+        let page = match self.ask(&question, wait).await {
             Err(PublicationError::Expired) => return self.list(&fence).await,
             page => page?,
         };
-        let Some(mut operations) = self.changes(&*self.state().await?, &page)? else { return self.list(&fence).await };
+        let versions = (page.newest.is_some(), own_format);
+        if self.versions.replace(versions).is_some_and(|before| before != versions) {
+            return self.list(&fence).await;
+        }
+        let state = self.state().await?;
+        let operations = self.changes(&state, &page)?;
+        drop(state);
+        let Some(mut operations) = operations else { return self.list(&fence).await };
         let now_ms = self.clock.wall_ms();
         // Store the cursor even if the items change nothing: each daemon compares it with the group's last change.
         let is_due = Duration::from_millis(now_ms.abs_diff(cursor.confirmed_ms)) >= self.confirm_every;
-        if !page.items.is_empty() || page.withheld || is_due {
+        if !page.items.is_empty() || page.withheld || is_rest || is_due {
             operations.extend(self.cursor(page.revision, if page.more { cursor.confirmed_ms } else { now_ms }));
         }
-        self.commit(&fence, operations).await?;
-        self.position = Some(page.revision);
+        self.commit(&fence, operations).await.inspect_err(|_| self.space.note_failure())?;
+        (self.position, self.seen, self.rest) = (Some(page.revision), page.newest, page.rest);
         Ok(())
     }
 
     /// The writes for a page of changes. An arrival replaces all that the copy has of its logical cluster. `None` if
     /// that is too much for one transaction.
-    fn changes(&self, state: &State, page: &Page) -> Result<Option<Vec<Operation>>, PublicationError> {
-        let taken = self.intake(state).take(&page.items)?;
+    fn changes(&mut self, state: &State, page: &Page) -> Result<Option<Vec<Operation>>, PublicationError> {
+        let taken = self.space.intake(&*self.federation, state, &self.group).take(&page.items, false)?;
         let (place, kept) = (copy::place(&self.group), taken.keys.iter().collect::<BTreeSet<_>>());
         let mut replacing = Vec::new();
         for (cluster, epoch) in &page.arrivals {
@@ -180,7 +210,6 @@ impl PublicationMirror {
 
     /// Lists everything, and commits the differences.
     async fn compare(&mut self) -> Result<(), PublicationError> {
-        self.position = None;
         let fence = self.fence(&*self.state().await?);
         self.list(&fence).await
     }
@@ -207,23 +236,77 @@ impl PublicationMirror {
         Ok(is_done)
     }
 
-    /// Copies everything, page by page. The cursor is the first page's revision, so later changes are replayed.
-    async fn list(&self, fence: &Precondition) -> Result<(), PublicationError> {
+    /// Copies everything, page by page. The cursor is the first page's revision, so later changes are replayed. When a
+    /// page ends in a worse rank than all before, the rest of the better ranks is fetched first.
+    async fn list(&mut self, fence: &Precondition) -> Result<(), PublicationError> {
         let begun_ms = self.clock.wall_ms();
+        (self.position, self.rest, self.listed) = (None, None, Instant::now());
+        self.space.wanted.clear();
         let (mut after, mut first, mut listed, mut stays) = (None, None, BTreeSet::new(), Vec::new());
+        let position = |item: Item| (item.resource, item.cluster, item.name);
+        let mut worst = BEST;
         loop {
-            let mut page = self.ask(&PublicationRequest::List { after }, Duration::ZERO).await?;
+            let mut page = self.list_page(fence, after, None, &mut listed).await?;
             let revision = *first.get_or_insert(page.revision);
-            let taken = self.intake(&*self.state().await?).take(&page.items)?;
-            self.commit(fence, taken.operations).await?;
-            listed.extend(taken.keys);
             stays.append(&mut page.arrivals);
-            after = page.items.pop().filter(|_| page.more).map(|item| (item.resource, item.cluster, item.name));
-            if after.is_none() {
+            let Some(last) = page.items.pop().filter(|_| page.more) else {
                 self.complete(fence, listed, stays, revision).await?;
+                self.seen = Some(revision);
                 return self.commit(fence, self.cursor(revision, begun_ms).into_iter().collect()).await;
+            };
+            let rank = last.rank;
+            after = Some(position(last));
+            let mut ahead = after.clone().filter(|_| rank > worst);
+            worst = worst.max(rank);
+            while ahead.is_some() {
+                let mut page = self.list_page(fence, ahead, Some(rank), &mut listed).await?;
+                ahead = page.items.pop().filter(|_| page.more).map(position);
             }
         }
+    }
+
+    /// Copies a page of a list. Unless it is the last, also copies one page of the newest changes, so that small ones
+    /// do not wait for the end of the list.
+    async fn list_page(
+        &mut self,
+        fence: &Precondition,
+        after: ListPosition,
+        before_rank: Option<u8>,
+        listed: &mut BTreeSet<Key>,
+    ) -> Result<Page, PublicationError> {
+        let small_bytes = Some(self.small_bytes());
+        let page = self.ask(&PublicationRequest::List { after, small_bytes, before_rank }, Duration::ZERO).await?;
+        listed.extend(self.store(fence, &page.items, true).await?);
+        let after = self.seen.map_or(page.revision, |seen| seen.min(page.revision));
+        self.seen = Some(after);
+        if page.more && after < page.revision {
+            // A request without a wait would get all parameters.
+            let question =
+                PublicationRequest::Changes { after, wait_ms: 1, small_bytes, seen: Some(after), rest: None };
+            match self.ask(&question, Duration::ZERO).await {
+                Err(PublicationError::Expired) => self.seen = Some(page.revision),
+                changes => {
+                    let changes = changes?;
+                    listed.extend(self.store(fence, &changes.items, false).await?);
+                    self.seen = changes.newest.or(Some(changes.revision));
+                }
+            }
+        }
+        Ok(page)
+    }
+
+    /// Commits items without a cursor. Returns the keys of their objects and markers.
+    async fn store(
+        &mut self,
+        fence: &Precondition,
+        items: &[Item],
+        is_list: bool,
+    ) -> Result<Vec<Key>, PublicationError> {
+        let state = self.state().await?;
+        let taken = self.space.intake(&*self.federation, &state, &self.group).take(items, is_list)?;
+        drop(state);
+        self.commit(fence, taken.operations).await.inspect_err(|_| self.space.note_failure())?;
+        Ok(taken.keys)
     }
 
     /// Ends a list that began at `since`: deletes what it lacks, and marks the stays that it has as a whole. Leaves out
@@ -273,9 +356,8 @@ impl PublicationMirror {
         Ok(())
     }
 
-    fn intake<'a>(&'a self, state: &'a State) -> Intake<'a> {
-        let disk_has_room = self.federation.local().has_room();
-        Intake { state, group: &self.group, bytes_max: self.bytes_max, disk_has_room }
+    fn small_bytes(&self) -> u64 {
+        self.space.small_bytes(&*self.federation)
     }
 
     fn cursor(&self, revision: Revision, confirmed_ms: u64) -> Option<Operation> {

@@ -1,8 +1,6 @@
 //! The parameters of a provider's admission policies. They are embedded in the copy of the policy's binding, so the
 //! published kinds remain a fixed list, and a consumer's region needs no CRD to read them.
 
-use std::collections::BTreeSet;
-
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::cause::aggregate;
 use hanse_schema::convert::from_stored;
@@ -18,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::excerpt::{EXPORTS, scope};
+use crate::index::Index;
 use crate::stay;
 use hanse_api_kinds::crds::{CRDS, CrdCache, ServedKind};
 use hanse_api_kinds::stored_object::parsed;
@@ -49,24 +48,20 @@ pub(super) struct Reference {
 
 impl Reference {
     /// Finds the references of all logical clusters that have an export, and are served here.
-    pub(super) fn all(crds: &CrdCache, state: &State) -> Vec<Self> {
-        let providers: BTreeSet<ClusterId> =
-            state.list(&scope(EXPORTS, None), None).map(|(key, _)| key.cluster()).collect();
-        let mut all = Vec::new();
-        for cluster in providers.iter().filter(|cluster| !stay::is_away(state, cluster)) {
-            for (bindings, policies) in POLICIES {
-                for (key, object) in state.list(&scope(bindings, Some(cluster)), None) {
-                    let binding = parsed(&object.bytes()).unwrap_or_default();
-                    if binding["spec"]["paramRef"].is_object() {
-                        let found = kind_of(crds, state, key, &binding).and_then(Result::ok);
-                        let mut resources = Vec::from([policies, CRDS, BINDINGS].map(str::to_owned));
-                        resources.extend(found.map(|found| found.kind.storage_name()));
-                        all.push(Self { key: key.clone(), resources });
-                    }
-                }
+    pub(super) fn all(crds: &CrdCache, state: &State, index: &Index) -> Vec<Self> {
+        let of = |key: &Key| {
+            let cluster = key.cluster();
+            if state.count(&scope(EXPORTS, Some(&cluster))) == 0 || stay::is_away(state, &cluster) {
+                return None;
             }
-        }
-        all
+            let (_, policies) = POLICIES.into_iter().find(|(bindings, _)| *bindings == key.resource())?;
+            let binding = parsed(&state.get(key)?.bytes()).ok()?;
+            let found = kind_of(crds, state, key, &binding).and_then(Result::ok);
+            let mut resources = Vec::from([policies, CRDS, BINDINGS].map(str::to_owned));
+            resources.extend(found.map(|found| found.kind.storage_name()));
+            Some(Self { key: key.clone(), resources })
+        };
+        index.referring.iter().filter_map(of).collect()
     }
 
     pub(super) fn scopes(&self) -> impl Iterator<Item = Scope> {
@@ -148,7 +143,7 @@ fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
 /// Maximum total size of one binding's parameters. Above it, none are published.
 const BYTES_MAX: usize = 128 << 10;
 /// Pairs of a binding resource and its policy resource.
-const POLICIES: [(&str, &str); 2] = [
+pub(crate) const POLICIES: [(&str, &str); 2] = [
     (
         "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
         "mutatingadmissionpolicies.admissionregistration.k8s.io",

@@ -1,46 +1,49 @@
 //! Serves this group's publications to other regions, from linearizable reads.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use hanse_base::id::{ClusterId, Epoch, Revision};
-use hanse_store::event_kind::EventKind;
-use hanse_store::history::{Compacted, Event};
+use hanse_base::id::{ClusterId, Revision};
+use hanse_store::history::Compacted;
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::watch_hub::Subscription;
 use tokio::sync::watch;
 
-use crate::excerpt::{CLUSTER_ROLES, DECIDING, EXPORTS, OF_PROVIDERS, PUBLISHED, excerpt, scope};
-use crate::message::{Item, Page, PublicationRequest, RESPONSE_BYTES_MAX};
-use crate::parameters::{self, Reference};
+use crate::excerpt::{DECIDING, PUBLISHED, scope};
+use crate::index::{Index, SourceIndex};
+use crate::message::{Page, PublicationRequest, RESPONSE_BYTES_MAX, Rest};
+use crate::pages::{Backlog, Pages};
+use crate::parameters::Reference;
 use crate::stay;
 use hanse_api_http::body::Body;
 use hanse_api_http::federation::ForwardedResponse;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::CrdCache;
-use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 
-/// A page ends with the object that reaches one of these limits.
-const PAGE_BYTES: usize = 1 << 20;
-const PAGE_ITEMS: usize = 1_000;
-/// The most arrivals in a page of changes. Each adds all publications of its logical cluster.
-const ARRIVALS_MAX: usize = 32;
 /// The longest wait for a change.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The fields of [`PublicationRequest::Changes`].
+struct Following {
+    after: Revision,
+    wait: Duration,
+    small_bytes: Option<u64>,
+    seen: Option<Revision>,
+    rest: Option<Rest>,
+}
 
 /// Responds to a request. Returns 503 as soon as `closing` becomes true.
 pub async fn respond(
     home: &dyn Home,
     crds: &CrdCache,
+    index: &SourceIndex,
     question: &[u8],
     mut closing: watch::Receiver<bool>,
 ) -> ForwardedResponse {
     let page = tokio::select! {
-        page = page(home, crds, question) => page,
+        page = page(home, crds, index, question) => page,
         _ = closing.wait_for(|closing| *closing) => Err(ApiError::Unavailable("the server is shutting down".to_owned())),
     };
     let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| ApiError::Internal(error.to_string())));
@@ -48,35 +51,29 @@ pub async fn respond(
     ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-async fn page(home: &dyn Home, crds: &CrdCache, question: &[u8]) -> Result<Page, ApiError> {
+async fn page(home: &dyn Home, crds: &CrdCache, index: &SourceIndex, question: &[u8]) -> Result<Page, ApiError> {
     match serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))? {
         PublicationRequest::Cluster { cluster, known } => {
             of_cluster(crds, &*stay::opened(home, &cluster).await?, &cluster, known)
         }
-        PublicationRequest::List { after } => {
+        PublicationRequest::List { after, small_bytes, before_rank } => {
             let after = after.map(|(resource, cluster, name)| {
                 let (namespace, name) = name.split_once('/').unwrap_or(("", &name));
                 Key::new(&resource, &cluster, namespace, name)
             });
             let after = after.transpose().map_err(|error| ApiError::BadRequest(error.to_string()))?;
-            let (state, scopes) = (
-                home.read_linearizable().await?,
-                PUBLISHED.iter().map(|resource| scope(resource, None)).collect::<Vec<_>>(),
-            );
-            let keys = scopes.iter().flat_map(|scope| state.list(scope, after.as_ref())).map(|(key, _)| key);
-            let served = keys.filter(|key| !stay::is_away(&state, &key.cluster()));
-            let page = filled(crds, &state, served, PAGE_ITEMS, PAGE_BYTES);
-            let doors = page.items.iter().filter(|item| item.resource == LOGICAL_CLUSTERS);
-            let arrivals = doors.filter_map(|item| stay::later_stay(&state, item.cluster.clone())).collect();
-            Ok(Page { arrivals, ..page })
+            home.read_linearizable().await?;
+            let (state, index) = index.current(home);
+            Ok(Pages { crds, state: &state, index: &index, small_bytes }.list(after.as_ref(), before_rank))
         }
         PublicationRequest::Unsettled { mut clusters, since } => {
             let state = home.read_linearizable().await?;
             clusters.retain(|cluster| stay::is_unsettled(&state, cluster, since));
             Ok(Page { revision: state.revision(), unsettled: clusters, ..Page::default() })
         }
-        PublicationRequest::Changes { after, wait_ms } => {
-            changes(home, crds, after, Duration::from_millis(wait_ms).min(WAIT_MAX)).await
+        PublicationRequest::Changes { after, wait_ms, small_bytes, seen, rest } => {
+            let wait = Duration::from_millis(wait_ms).min(WAIT_MAX);
+            changes(home, crds, index, Following { after, wait, small_bytes, seen, rest }).await
         }
         PublicationRequest::Head { known, wait_ms } => {
             Ok(head(home, known, Duration::from_millis(wait_ms).min(WAIT_MAX)).await)
@@ -115,14 +112,25 @@ fn of_cluster(crds: &CrdCache, state: &State, cluster: &ClusterId, known: Option
     }
     let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
     let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    match filled(crds, state, keys, usize::MAX, RESPONSE_BYTES_MAX) {
+    let pages = Pages { crds, state, index: &Index::default(), small_bytes: None };
+    match pages.filled(keys, usize::MAX, RESPONSE_BYTES_MAX) {
         Page { more: true, .. } => Err(ApiError::TooLarge(format!("{cluster} publishes more than one answer holds"))),
         page => Ok(Page { revision, ..page }),
     }
 }
 
 /// Returns the current value at each changed key, so it does not matter whether a list page has already included it.
-async fn changes(home: &dyn Home, crds: &CrdCache, after: Revision, wait: Duration) -> Result<Page, ApiError> {
+async fn changes(
+    home: &dyn Home,
+    crds: &CrdCache,
+    index: &SourceIndex,
+    following: Following,
+) -> Result<Page, ApiError> {
+    let Following { after, wait, small_bytes, seen, rest } = following;
+    // After an interruption a follower sends no wait, and gets all parameters again. The daemon that served it before
+    // may be of a version that publishes none.
+    let renews = rest.as_ref().map_or(wait.is_zero(), |rest| rest.renews);
+    let wait = if rest.is_some() { Duration::ZERO } else { wait };
     let expired = |error: Compacted| ApiError::Expired(error.to_string());
     let mut subscriptions: Vec<_> =
         PUBLISHED.iter().map(|resource| home.hub().subscribe(scope(resource, None), after)).collect();
@@ -134,15 +142,22 @@ async fn changes(home: &dyn Home, crds: &CrdCache, after: Revision, wait: Durati
         }
         Ok(())
     };
-    let references = Reference::all(crds, &home.read_local());
-    let of_parameters = references.iter().flat_map(Reference::scopes).map(|scope| home.hub().subscribe(scope, after));
-    let of_parameters: Vec<Subscription> = of_parameters.collect();
+    let of_parameters = async {
+        let subscriptions: Vec<Subscription> = {
+            let (state, index) = index.current(home);
+            let references = Reference::all(crds, &state, &index);
+            references.iter().flat_map(Reference::scopes).map(|scope| home.hub().subscribe(scope, after)).collect()
+        };
+        any_event(subscriptions).await;
+    };
     tokio::select! {
         biased;
         waited = tokio::time::timeout(wait, waiting) => waited.unwrap_or(Ok(())).map_err(expired)?,
-        () = any_event(of_parameters) => {}
+        () = of_parameters => {}
     }
-    let state = home.read_linearizable().await?;
+    home.read_linearizable().await?;
+    let (state, index) = index.current(home);
+    home.hub().reached(state.revision()).await;
     if after > state.revision() {
         return Err(expired(Compacted { oldest: state.oldest() }));
     }
@@ -159,48 +174,12 @@ async fn changes(home: &dyn Home, crds: &CrdCache, after: Revision, wait: Durati
     let all = events.len();
     events.retain(|event| !stay::is_away(&state, &event.key.cluster()));
     events.sort_by_key(|event| event.revision);
-    // After an interruption a follower sends no wait, and gets all parameters again. The daemon that served it before
-    // may be of a version that publishes none.
-    let mut references = Reference::all(crds, &state);
-    references.retain(|reference| wait.is_zero() || reference.is_newer(&state, after));
-    let page = of_events(crds, &state, &events, &references, revision);
-    Ok(Page { withheld: events.len() < all, ..page.ok_or_else(|| expired(Compacted { oldest: revision }))? })
-}
-
-/// The page for the first of the events up to `revision`; `None` if what they bring along does not fit into one.
-fn of_events(
-    crds: &CrdCache,
-    state: &State,
-    events: &[Arc<Event>],
-    references: &[Reference],
-    revision: Revision,
-) -> Option<Page> {
-    let mut arriving = events.iter().enumerate().filter(|(_, event)| stay::arrival(state, event).is_some());
-    let end = arriving.nth(ARRIVALS_MAX).map_or(events.len(), |(index, _)| index);
-    let mut page = filled(crds, state, events[..end].iter().map(|event| &event.key), PAGE_ITEMS, PAGE_BYTES);
-    page.more |= end < events.len();
-    let taken = &events[..page.items.len()];
-    page.revision = taken.last().filter(|_| page.more).map_or(revision, |event| event.revision);
-    let arrivals: BTreeMap<ClusterId, Epoch> = taken.iter().filter_map(|event| stay::arrival(state, event)).collect();
-    // A logical cluster publishes more from its first export on, and less after its last.
-    let turning = taken.iter().filter(|event| event.key.resource() == EXPORTS && event.kind != EventKind::Modified);
-    let providers: BTreeSet<ClusterId> = turning.map(|event| event.key.cluster()).collect();
-    let mut scopes = Vec::new();
-    for cluster in providers.iter().filter(|cluster| !arrivals.contains_key(*cluster)) {
-        scopes.extend(OF_PROVIDERS.into_iter().chain([CLUSTER_ROLES]).map(|resource| scope(resource, Some(cluster))));
-    }
-    for cluster in arrivals.keys() {
-        scopes.extend(PUBLISHED.iter().map(|resource| scope(resource, Some(cluster))));
-    }
-    let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
-    let further =
-        filled(crds, state, keys.chain(references.iter().map(|reference| &reference.key)), PAGE_ITEMS, PAGE_BYTES);
-    if further.more {
-        return None;
-    }
-    page.items.extend(further.items);
-    page.arrivals.extend(arrivals);
-    Some(page)
+    let withheld = events.len() < all;
+    let mut references = Reference::all(crds, &state, &index);
+    references.retain(|reference| renews || reference.is_newer(&state, after));
+    let backlog = Backlog { after, events, revision, references, renews, seen, rest };
+    let page = Pages { crds, state: &state, index: &index, small_bytes }.changes(&backlog);
+    Ok(Page { withheld, ..page.ok_or_else(|| expired(Compacted { oldest: revision }))? })
 }
 
 /// Completes at the first event of any subscription, or when one has lost events.
@@ -214,35 +193,4 @@ async fn any_event(mut subscriptions: Vec<Subscription>) {
             return;
         }
     }
-}
-
-/// Fills a page with one item for each key, up to the limits.
-fn filled<'a>(
-    crds: &CrdCache,
-    state: &State,
-    keys: impl Iterator<Item = &'a Key>,
-    items_max: usize,
-    bytes_max: usize,
-) -> Page {
-    let (mut page, mut bytes) = (Page { revision: state.revision(), ..Page::default() }, 0);
-    for key in keys {
-        if page.items.len() >= items_max || bytes >= bytes_max {
-            return Page { more: true, ..page };
-        }
-        let stored = state.get(key);
-        bytes += stored.map_or(0, |object| object.size());
-        let mut object = stored.and_then(|object| excerpt(state, key, object));
-        bytes += object.as_mut().map_or(0, |object| parameters::add(crds, state, key, object));
-        page.items.push(Item {
-            resource: key.resource().to_owned(),
-            cluster: key.cluster(),
-            name: if key.namespace().is_empty() {
-                key.name().to_owned()
-            } else {
-                format!("{}/{}", key.namespace(), key.name())
-            },
-            object,
-        });
-    }
-    page
 }

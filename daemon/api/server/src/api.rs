@@ -116,6 +116,7 @@ impl Api {
                 .authenticator
                 .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.read_local(), cluster))),
             region_keys,
+            source_index: Default::default(),
             tunnels: Arc::new(Tunnels::new(Arc::clone(federation.local()), Arc::clone(&clock))),
             concurrency: ConcurrencyLimit::default(),
             federation,

@@ -17,7 +17,10 @@ pub(super) async fn respond(
 ) -> Option<ForwardedResponse> {
     let (home, body) = (&**services.federation.local(), &forwarded.body);
     Some(match forwarded.target.as_str() {
-        message::TARGET => Box::pin(source::respond(home, &services.crds, body, services.closing.subscribe())).await,
+        message::TARGET => {
+            Box::pin(source::respond(home, &services.crds, &services.source_index, body, services.closing.subscribe()))
+                .await
+        }
         merge::TARGET => Box::pin(merge::respond(home)).await,
         adoption::TARGET => Box::pin(adoption::respond(home, &*services.clock, from, body)).await,
         handover::TARGET => Box::pin(handover::respond(services, from, body)).await,

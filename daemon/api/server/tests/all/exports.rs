@@ -4,6 +4,7 @@ mod binding;
 mod claims;
 mod copies;
 mod deletion;
+mod fair_copies;
 mod growth;
 mod inactive;
 mod isolation;

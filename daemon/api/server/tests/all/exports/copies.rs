@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, SCHEMAS};
 use hanse_api_publication::mirror::PublicationMirror;
+use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
 
 use super::*;
@@ -16,7 +18,7 @@ async fn follow(all: &[Region], copy_bytes_max: u64) {
     let limits = WorkspaceLimits { copy_bytes_max, ..WorkspaceLimits::default() };
     let mut follower =
         PublicationMirror::new(all[1].link.clone(), all[1].clock.clone(), all[0].home.group().clone(), limits);
-    for _ in 0..3 {
+    for _ in 0..5 {
         follower.step(Duration::ZERO).await.unwrap();
     }
 }
@@ -61,7 +63,7 @@ async fn a_copy_that_stands_still_lets_the_home_decide() {
 #[tokio::test(start_paused = true)]
 async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room() {
     let all = bound(&Value::Null).await;
-    let (eu, us, limit) = (&all[0], &all[1], 400_000);
+    let (eu, us, limit) = (&all[0], &all[1], 1_000_000);
     let boats = format!("{}{ALL_BOATS}", us.virtual_workspace("boats").await.0);
     let left_out = || copy::left_out(&us.home.read_local(), eu.home.group());
     eu.post(WORKSPACES, &named("big")).await.expect(201);
@@ -69,17 +71,25 @@ async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room()
         eu.grant(ACME, user, "cluster-admin").await;
     }
     synchronize(&all);
-    eu.define("/clusters/root:big", &bulk("a", 400_000)).await;
+    let ids = [eu.id("/clusters/root:big").await, eu.id(ACME).await];
+    let [big, acme] = ids.map(|id| ClusterId::new(&id).unwrap());
+    eu.define("/clusters/root:big", &bulk("a", 900_000)).await;
+    eu.post(&format!("/clusters/root:big{EXPORTS}"), &export_of("loads", &["a.loads"])).await.expect(201);
     follow(&all, limit).await;
-    eu.define("/clusters/root:big", &bulk("b", 10_000)).await;
+    fair_copies::put(&eu.home, &big, CLUSTER_ROLE_BINDINGS, 0..1_500, &crate::tenants::binding("joe", "view"));
+    follow(&all, limit).await;
     eu.define(ACME, &bulk("c", 10_000)).await;
+    eu.post(&format!("{ACME}{EXPORTS}"), &export_of("loads", &["c.loads"])).await.expect(201);
     let grants = format!("{ACME}{RBAC}/clusterrolebindings/cluster-admin");
     eu.delete(&format!("{grants}-nina")).await.expect(200);
     eu.merge(&format!("{grants}-ed"), &json!({"subjects": [{"kind": "User", "name": "a-longer-name"}]}))
         .await
         .expect(200);
     follow(&all, limit).await;
-    assert_eq!(left_out(), 2);
+    assert!((16..20).contains(&left_out()), "many objects share one marker");
+    assert!(!copy::is_whole(&us.home.read_local(), &big));
+    let schemas = us.home.read_local().count(&copy::scope(eu.home.group(), SCHEMAS, Some(&acme)));
+    assert_eq!(schemas, 2, "a small tenant's export gets into the reserve");
     eu.link.cut.store(true, Relaxed);
     for (user, status) in [("nina", 403), ("ed", 403), ("alice", 200)] {
         us.get_by(user, &boats).await.expect(status);
@@ -87,7 +97,7 @@ async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room()
 
     // A revocation that is too large for the copy.
     eu.link.cut.store(false, Relaxed);
-    eu.merge(&format!("{grants}-alice"), &json!({"subjects": [{"kind": "User", "name": "x".repeat(5_000)}]}))
+    eu.merge(&format!("{grants}-alice"), &json!({"subjects": [{"kind": "User", "name": "x".repeat(200_000)}]}))
         .await
         .expect(200);
     follow(&all, limit).await;
