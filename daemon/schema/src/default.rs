@@ -14,6 +14,7 @@ use serde_json::{Map, Value};
 use crate::decode::written_field;
 use crate::kind::{Kind, Subresource};
 use crate::metadata::{self, set_field};
+use crate::value::Lookup;
 
 /// Label that every namespace carries with its own name.
 pub const NAMESPACE_NAME_LABEL: &str = "kubernetes.io/metadata.name";
@@ -249,7 +250,7 @@ fn keep_metadata(object: &mut Value, old: &Value) {
 
 fn keep_system_fields(object: &mut Value, old: &Value) {
     let Some(metadata) = metadata::of_mut(object) else { return };
-    let stored = |field: &str| metadata::of(old).and_then(|old| old.get(field)).cloned();
+    let stored = |field: &str| metadata::of(old).and_then(|old| old.field(field)).cloned();
     metadata.shift_remove("selfLink");
     for field in ["generation", "creationTimestamp"] {
         match stored(field) {
@@ -264,7 +265,7 @@ fn keep_system_fields(object: &mut Value, old: &Value) {
         set_field(metadata, "deletionTimestamp", value);
     }
     for field in ["uid", "deletionGracePeriodSeconds"] {
-        if let (None, Some(value)) = (metadata.get(field), stored(field)) {
+        if let (None, Some(value)) = (metadata.field(field), stored(field)) {
             set_field(metadata, field, value);
         }
     }
@@ -278,7 +279,7 @@ fn wanted_differs(kind: &Kind, object: &Value, old: &Value) -> bool {
     let counts = |key: &str| !(key == "metadata" || key == "apiVersion" || (apart && key == "status"));
     let wanted = |map: &'_ Map<String, Value>| map.keys().filter(|key| counts(key)).count();
     wanted(new_map) != wanted(old_map)
-        || new_map.iter().any(|(key, value)| counts(key) && old_map.get(key) != Some(value))
+        || new_map.iter().any(|(key, value)| counts(key) && old_map.field(key) != Some(value))
 }
 
 const BASE64: base64::engine::GeneralPurpose = base64::engine::general_purpose::STANDARD;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use crate::types::meta::OBJECT_META;
+use crate::value::Lookup;
 
 /// Annotations of one object may have this many bytes together, keys included.
 pub const ANNOTATIONS_BYTES_MAX: usize = 256 * 1024;
@@ -18,22 +19,21 @@ pub const FINALIZER_FOREGROUND: &str = "foregroundDeletion";
 /// The metadata of an object.
 #[must_use]
 pub fn of(object: &Value) -> Option<&Map<String, Value>> {
-    object.get("metadata").and_then(Value::as_object)
+    object.field("metadata").and_then(Value::as_object)
 }
 
 /// Returns the metadata of an object, and creates it if absent. Returns `None` only if the value is not an object.
 pub fn of_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
-    let metadata = object.as_object_mut()?.entry("metadata").or_insert_with(|| Value::Object(Map::new()));
-    if !metadata.is_object() {
-        *metadata = Value::Object(Map::new());
+    if of(object).is_none() {
+        object.as_object_mut()?.insert("metadata".to_owned(), Value::Object(Map::new()));
     }
-    metadata.as_object_mut()
+    object.field_mut("metadata")?.as_object_mut()
 }
 
 /// The text in this field of the metadata, empty when there is none.
 #[must_use]
 pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
-    of(object).and_then(|metadata| metadata.get(field)).and_then(Value::as_str).unwrap_or_default()
+    of(object).and_then(|metadata| metadata.field(field)).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// `metadata.name`, empty when there is none.
@@ -69,53 +69,53 @@ pub fn resource_version(object: &Value) -> &str {
 /// `metadata.generation`, 0 when there is none.
 #[must_use]
 pub fn generation(object: &Value) -> i64 {
-    of(object).and_then(|metadata| metadata.get("generation")).and_then(Value::as_i64).unwrap_or(0)
+    of(object).and_then(|metadata| metadata.field("generation")).and_then(Value::as_i64).unwrap_or(0)
 }
 
 /// `metadata.labels`.
 #[must_use]
 pub fn labels(object: &Value) -> Option<&Map<String, Value>> {
-    of(object)?.get("labels")?.as_object()
+    of(object)?.field("labels")?.as_object()
 }
 
 /// The value of a label.
 #[must_use]
 pub fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    labels(object)?.get(key)?.as_str()
+    labels(object)?.field(key)?.as_str()
 }
 
 /// `metadata.annotations`.
 #[must_use]
 pub fn annotations(object: &Value) -> Option<&Map<String, Value>> {
-    of(object)?.get("annotations")?.as_object()
+    of(object)?.field("annotations")?.as_object()
 }
 
 /// The value of an annotation.
 #[must_use]
 pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
-    annotations(object)?.get(key)?.as_str()
+    annotations(object)?.field(key)?.as_str()
 }
 
 /// `metadata.finalizers`.
 pub fn finalizers(object: &Value) -> impl Iterator<Item = &str> {
-    texts(of(object).and_then(|metadata| metadata.get("finalizers")))
+    texts(of(object).and_then(|metadata| metadata.field("finalizers")))
 }
 
 /// `metadata.ownerReferences`.
 #[must_use]
 pub fn owner_references(object: &Value) -> &[Value] {
-    items(of(object).and_then(|metadata| metadata.get("ownerReferences")))
+    items(of(object).and_then(|metadata| metadata.field("ownerReferences")))
 }
 
 /// Whether `deletionTimestamp` is set.
 #[must_use]
 pub fn is_deleting(object: &Value) -> bool {
-    of(object).and_then(|metadata| metadata.get("deletionTimestamp")).is_some_and(Value::is_string)
+    of(object).and_then(|metadata| metadata.field("deletionTimestamp")).is_some_and(Value::is_string)
 }
 
 /// Sets a metadata field at its position in [`OBJECT_META`], so that equal metadata have equal bytes.
 pub fn set_field(metadata: &mut Map<String, Value>, field: &str, value: Value) {
-    if let Some(old) = metadata.get_mut(field) {
+    if let Some(old) = metadata.field_mut(field) {
         *old = value;
         return;
     }
@@ -144,7 +144,8 @@ pub fn drop_zero_version(object: &mut Value) {
 /// references have equal bytes.
 pub fn single_owners(object: &mut Value) -> Vec<String> {
     let (mut seen, mut twice) = (BTreeSet::new(), Vec::new());
-    if let Some(owners) = object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut) {
+    let owners = object.field_mut("metadata").and_then(|metadata| metadata.field_mut("ownerReferences"));
+    if let Some(Value::Array(owners)) = owners {
         owners.retain(|owner| {
             let is_first = seen.insert(owner.to_string());
             if !is_first {

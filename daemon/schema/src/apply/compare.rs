@@ -8,6 +8,7 @@ use super::set::{Mark, Node, Set};
 use super::shape::{Atom, Form, ListShape, MapShape, Shape};
 use super::typed::{check_scalar, item_element};
 use super::value;
+use crate::value::Lookup;
 
 /// The difference between two objects. The sets are disjoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -191,10 +192,10 @@ impl Walk {
             }
         };
         for (name, value) in old.into_iter().flatten() {
-            visit(name, Pair { old: Some(value), new: new.and_then(|new| new.get(name)) });
+            visit(name, Pair { old: Some(value), new: new.and_then(|new| new.field(name)) });
         }
         for (name, value) in new.into_iter().flatten() {
-            if !old.is_some_and(|old| old.contains_key(name)) {
+            if old.and_then(|old| old.field(name)).is_none() {
                 visit(name, Pair { old: None, new: Some(value) });
             }
         }

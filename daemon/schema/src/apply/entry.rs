@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use super::fields;
 use super::manager::{Identity, Manager, Operation};
 use crate::time::{Moment, Precision};
+use crate::value::Lookup;
 
 /// Decodes all entries. Of two with the same identity, the later one wins. A value that is not a list has no entries.
 ///
@@ -30,7 +31,7 @@ pub fn decode(entries: Option<&Value>) -> Result<Vec<Manager>, String> {
 }
 
 fn decode_entry(index: usize, entry: &Value) -> Result<Manager, String> {
-    let text = |name: &str| entry.get(name).and_then(Value::as_str).unwrap_or_default();
+    let text = |name: &str| entry.field(name).and_then(Value::as_str).unwrap_or_default();
     let operation = match text("operation") {
         "Apply" => Operation::Apply,
         "Update" => Operation::Update,
@@ -47,12 +48,12 @@ fn decode_entry(index: usize, entry: &Value) -> Result<Manager, String> {
             return Err(format!("invalid fieldsType {} in managed fields entry {index}", crate::cause::quote(other)));
         }
     }
-    let set = match entry.get("fieldsV1") {
+    let set = match entry.field("fieldsV1") {
         None | Some(Value::Null) => super::set::Set::new(),
         Some(set) => fields::decode(set)
             .map_err(|why| format!("error decoding versioned set from entry {index}: error decoding set: {why}"))?,
     };
-    let time = match entry.get("time").and_then(Value::as_str) {
+    let time = match entry.field("time").and_then(Value::as_str) {
         None => None,
         Some(time) => Some(Moment::parse(time, Precision::Seconds)?.format(Precision::Seconds)),
     };

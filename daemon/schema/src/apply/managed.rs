@@ -17,6 +17,7 @@ use super::shape::Shape;
 use super::typed::{Duplicates, validate};
 use super::update::{Applied, Conflict, Failure, Force, Updater, Versions};
 use super::value;
+use crate::value::Lookup;
 
 /// The field manager of one write, with the request's context.
 #[derive(Clone, Copy)]
@@ -216,7 +217,7 @@ impl Writer<'_> {
     /// `namespace/name; group/version, Kind=kind`
     fn describe(&self, object: &Value) -> String {
         let text = |name: &str| {
-            let text = object.get("metadata").and_then(|metadata| metadata.get(name)).and_then(Value::as_str);
+            let text = object.field("metadata").and_then(|metadata| metadata.field(name)).and_then(Value::as_str);
             text.unwrap_or_default().to_owned()
         };
         format!("{}/{}; {}", text("namespace"), text("name"), show_kind(self.api_version, self.kind))
@@ -229,7 +230,7 @@ pub fn keep_times(live: &Value, new: &mut Value) {
     let (Some(Value::Array(old)), Some(Value::Array(given))) = (entries(live), entries(new)) else { return };
     let same_but_times =
         old.len() == given.len() && old.iter().zip(given).all(|(old, new)| same_without_time(old, new));
-    let times_differ = old.iter().zip(given).any(|(old, new)| old.get("time") != new.get("time"));
+    let times_differ = old.iter().zip(given).any(|(old, new)| old.field("time") != new.field("time"));
     if !same_but_times || !times_differ || !same_without_entries(live, new) {
         return;
     }
@@ -260,13 +261,13 @@ fn same_without(
     rule: impl Fn(&Value, &Value) -> bool,
 ) -> bool {
     let others = |map: &Map<String, Value>| map.len() - usize::from(map.contains_key(key));
-    let same_rule = match (a.get(key), b.get(key)) {
+    let same_rule = match (a.field(key), b.field(key)) {
         (Some(a), Some(b)) => rule(a, b),
         _ => true,
     };
     same_rule
         && others(a) == others(b)
-        && a.iter().filter(|(name, _)| *name != key).all(|(name, a)| b.get(name).is_some_and(|b| value::equal(a, b)))
+        && a.iter().filter(|(name, _)| *name != key).all(|(name, a)| b.field(name).is_some_and(|b| value::equal(a, b)))
 }
 
 /// Fields that identify the object, and those that the server sets.
@@ -296,7 +297,7 @@ fn check_entries(applied: &Value) -> Result<(), ApplyError> {
 }
 
 fn kind_of(object: &Value) -> (&str, &str) {
-    let text = |name: &str| object.get(name).and_then(Value::as_str).unwrap_or_default();
+    let text = |name: &str| object.field(name).and_then(Value::as_str).unwrap_or_default();
     let (api_version, kind) = (text("apiVersion"), text("kind"));
     // An `apiVersion` with more than one slash counts as empty.
     if api_version.matches('/').count() > 1 { ("", "") } else { (api_version, kind) }
@@ -308,16 +309,16 @@ fn show_kind(api_version: &str, kind: &str) -> String {
 }
 
 fn has_uid(object: &Value) -> bool {
-    let uid = object.get("metadata").and_then(|metadata| metadata.get("uid")).and_then(Value::as_str);
+    let uid = object.field("metadata").and_then(|metadata| metadata.field("uid")).and_then(Value::as_str);
     uid.is_some_and(|uid| !uid.is_empty())
 }
 
 fn entries(object: &Value) -> Option<&Value> {
-    object.get("metadata")?.get(MANAGED_FIELDS)
+    object.field("metadata")?.field(MANAGED_FIELDS)
 }
 
 fn metadata_mut(object: &mut Value) -> Option<&mut Map<String, Value>> {
-    object.get_mut("metadata")?.as_object_mut()
+    object.field_mut("metadata")?.as_object_mut()
 }
 
 fn take_entries(object: &mut Value) -> Option<Value> {

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::cause::{Cause, is_printable};
+use crate::value::Lookup;
 
 /// Returns a request's manager name: the `fieldManager` parameter, or else the `User-Agent` up to the first slash,
 /// without unprintable characters and truncated to [`NAME_BYTES_MAX`].
@@ -40,13 +41,14 @@ pub fn validate(name: &str, field: &str, causes: &mut Vec<Cause>) {
 
 /// Validates `metadata.managedFields` of an object before it is stored.
 pub fn validate_entries(object: &Value, causes: &mut Vec<Cause>) {
-    let entries = object.get("metadata").and_then(|metadata| metadata.get("managedFields")).and_then(Value::as_array);
+    let entries =
+        object.field("metadata").and_then(|metadata| metadata.field("managedFields")).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
         if causes.len() >= CAUSES_MAX {
             return;
         }
         let at = format!("metadata.managedFields[{index}]");
-        let text = |name: &str| entry.get(name).and_then(Value::as_str).unwrap_or_default();
+        let text = |name: &str| entry.field(name).and_then(Value::as_str).unwrap_or_default();
         let operation = text("operation");
         if !matches!(operation, "Apply" | "Update") {
             causes.push(Cause::invalid(format!("{at}.operation"), operation, "must be `Apply` or `Update`"));

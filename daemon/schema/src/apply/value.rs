@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 use serde_json::{Map, Number, Value};
 
 use crate::cause::quote;
+use crate::value::Lookup;
 
 /// A number, read as upstream's decoders read it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,7 +49,7 @@ pub(crate) fn equal(a: &Value, b: &Value) -> bool {
         (Value::Number(a), Value::Number(b)) => Numeral::of(a).compare(Numeral::of(b)) == Ordering::Equal,
         (Value::Array(a), Value::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| equal(a, b)),
         (Value::Object(a), Value::Object(b)) => {
-            a.len() == b.len() && a.iter().all(|(key, a)| b.get(key).is_some_and(|b| equal(a, b)))
+            a.len() == b.len() && a.iter().all(|(key, a)| b.field(key).is_some_and(|b| equal(a, b)))
         }
         (a, b) => a == b,
     }
@@ -89,7 +90,7 @@ fn compare_maps(a: &Map<String, Value>, b: &Map<String, Value>) -> Ordering {
     keys.sort_unstable();
     keys.dedup();
     for (index, key) in keys.into_iter().enumerate() {
-        let order = match (a.get(key), b.get(key)) {
+        let order = match (a.field(key), b.field(key)) {
             _ if index == a.len() => Ordering::Less,
             _ if index == b.len() => Ordering::Greater,
             (None, _) => Ordering::Greater,

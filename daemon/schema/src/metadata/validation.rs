@@ -16,6 +16,7 @@ use crate::format::{
     Complaint, dns_label, dns_subdomain, is_dns_label, label_value, path_segment, path_segment_prefix, qualified_name,
 };
 use crate::kind::{Kind, NameRule};
+use crate::value::Lookup;
 
 /// Validates the metadata of an object of this kind.
 pub fn validate(kind: &Kind, object: &Value, causes: &mut Vec<Cause>) {
@@ -87,7 +88,7 @@ pub fn validate_update(object: &Value, old: &Value, causes: &mut Vec<Cause>) {
         causes.push(Cause::invalid_value("metadata.generation", Some(&bad), "must not be decremented"));
     }
     for (field, is_text) in IMMUTABLE {
-        let get = |object| of(object).and_then(|metadata| metadata.get(field)).filter(|value| !value.is_null());
+        let get = |object| of(object).and_then(|metadata| metadata.field(field)).filter(|value| !value.is_null());
         let (new_value, old_value) = (get(object), get(old));
         let empty = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().is_empty();
         if new_value == old_value || is_text && empty(new_value) && empty(old_value) {
@@ -149,7 +150,7 @@ fn validate_owners(object: &Value, causes: &mut Vec<Cause>) {
     const FIELD: &str = "metadata.ownerReferences";
     let mut controller: Option<String> = None;
     for owner in owner_references(object) {
-        let get = |field: &str| owner.get(field).and_then(Value::as_str).unwrap_or_default();
+        let get = |field: &str| owner.field(field).and_then(Value::as_str).unwrap_or_default();
         let api_version = get("apiVersion");
         let version = api_version.split_once('/').map_or(api_version, |(_, version)| version);
         if version.is_empty() || api_version.matches('/').count() > 1 {
@@ -164,7 +165,7 @@ fn validate_owners(object: &Value, causes: &mut Vec<Cause>) {
             let detail = "/v1, Kind=Event is disallowed from being an owner";
             causes.push(Cause::invalid_value(FIELD, Some(owner), detail));
         }
-        if owner.get("controller") == Some(&Value::Bool(true)) {
+        if owner.field("controller") == Some(&Value::Bool(true)) {
             let current = format!("{}/{}", get("kind"), get("name"));
             match &controller {
                 None => controller = Some(current),
@@ -198,7 +199,7 @@ fn validate_finalizer_names(object: &Value, causes: &mut Vec<Cause>) {
         foreground |= finalizer == FINALIZER_FOREGROUND;
     }
     if orphan && foreground {
-        let all = of(object).and_then(|metadata| metadata.get("finalizers"));
+        let all = of(object).and_then(|metadata| metadata.field("finalizers"));
         let detail = format!("finalizer {FINALIZER_ORPHAN} and {FINALIZER_FOREGROUND} cannot be both set");
         causes.push(Cause::invalid_value(FIELD, all, detail));
     }
