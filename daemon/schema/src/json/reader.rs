@@ -329,12 +329,15 @@ impl<'a> Reader<'a> {
     /// Skips the characters that need no escape.
     fn plain(&mut self) {
         let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
-        let ends = |byte: &u8| (*byte == b'"') | (*byte == b'\\') | (*byte < 0x20);
-        // Without a branch inside, a block is a few vector instructions.
-        let blocks =
-            rest.as_chunks::<16>().0.iter().take_while(|block| !block.iter().fold(false, |any, byte| any | ends(byte)));
-        let skipped = 16 * blocks.count();
-        self.at += rest[skipped..].iter().position(ends).map_or(rest.len(), |more| skipped + more);
+        let (words, tail) = rest.as_chunks::<8>();
+        for (index, word) in words.iter().enumerate() {
+            let marks = special_bytes(u64::from_le_bytes(*word));
+            if marks != 0 {
+                self.at += 8 * index + marks.trailing_zeros() as usize / 8;
+                return;
+            }
+        }
+        self.at += 8 * words.len() + tail.iter().take_while(|byte| !matches!(byte, b'"' | b'\\' | 0..0x20)).count();
     }
 
     /// Reads the rest of a string that has an escape.
@@ -409,10 +412,36 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Marks the quotes, backslashes and control characters among eight bytes with their high bit. Only the lowest mark is
+/// exact, because a subtraction borrows from the next byte.
+fn special_bytes(word: u64) -> u64 {
+    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
+    let below = |word: u64, limit: u8| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    below(word ^ each(b'"'), 1) | below(word ^ each(b'\\'), 1) | below(word, 0x20)
+}
+
 /// A number of no known type: an integer when it is written as one and fits, else a float.
 fn number(literal: &str) -> Result<Number, Malformed> {
     if let Ok(number) = literal.parse::<i64>() {
         return Ok(number.into());
     }
     literal.parse::<f64>().ok().and_then(Number::from_f64).ok_or(Malformed::Syntax)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Reader;
+
+    #[test]
+    fn plain_text_ends_at_the_first_special_character_wherever_it_stands() {
+        for character in '\0'..='\u{ff}' {
+            for (before, after) in (0..18).flat_map(|before| [(before, 0), (before, 9)]) {
+                let text = format!("{}{character}{}", "!".repeat(before), "#".repeat(after));
+                let is_special = matches!(character, '"' | '\\' | '\0'..' ');
+                let mut reader = Reader::new(&text);
+                reader.plain();
+                assert_eq!(reader.at, if is_special { before } else { text.len() }, "{text:?}");
+            }
+        }
+    }
 }
