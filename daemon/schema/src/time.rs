@@ -73,13 +73,18 @@ impl Moment {
     #[must_use]
     pub fn format(self, precision: Precision) -> String {
         let Civil { year, month, day, hour, minute, second, .. } = Civil::from_unix(self.micros.div_euclid(MICROS));
-        match precision {
-            Precision::Seconds => format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z"),
-            Precision::Micros => format!(
-                "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:06}Z",
-                self.micros.rem_euclid(MICROS)
-            ),
+        // Every write formats several times, and `format!` spends hundreds of instructions on each padded number.
+        let digit = |number: i64| char::from(b'0' + u8::try_from(number % 10).unwrap_or_default());
+        let mut text = String::with_capacity(precision.layout().len());
+        text.push_str(&format!("{year:04}"));
+        for (separator, number) in [('-', month), ('-', day), ('T', hour), (':', minute), (':', second)] {
+            text.extend([separator, digit(number / 10), digit(number)]);
         }
+        if precision == Precision::Micros {
+            text.push_str(&format!(".{:06}", self.micros.rem_euclid(MICROS)));
+        }
+        text.push('Z');
+        text
     }
 }
 
