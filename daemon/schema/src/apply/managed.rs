@@ -229,9 +229,10 @@ impl Writer<'_> {
 pub fn keep_times(live: &Value, new: &mut Value) {
     let (Some(Value::Array(old)), Some(Value::Array(given))) = (entries(live), entries(new)) else { return };
     let same_but_times =
-        old.len() == given.len() && old.iter().zip(given).all(|(old, new)| same_without_time(old, new));
+        || old.len() == given.len() && old.iter().zip(given).all(|(old, new)| same_without_time(old, new));
     let times_differ = old.iter().zip(given).any(|(old, new)| old.field("time") != new.field("time"));
-    if !same_but_times || !times_differ || !same_without_entries(live, new) {
+    // Most writes change the content and keep the field sets, so the sets are compared last.
+    if !times_differ || !same_without_entries(live, new) || !same_but_times() {
         return;
     }
     let old = Value::Array(old.clone());
@@ -261,13 +262,13 @@ fn same_without(
     rule: impl Fn(&Value, &Value) -> bool,
 ) -> bool {
     let others = |map: &Map<String, Value>| map.len() - usize::from(map.contains_key(key));
-    let same_rule = match (a.field(key), b.field(key)) {
+    let same_rule = || match (a.field(key), b.field(key)) {
         (Some(a), Some(b)) => rule(a, b),
         _ => true,
     };
-    same_rule
-        && others(a) == others(b)
+    others(a) == others(b)
         && a.iter().filter(|(name, _)| *name != key).all(|(name, a)| b.field(name).is_some_and(|b| value::equal(a, b)))
+        && same_rule()
 }
 
 /// Fields that identify the object, and those that the server sets.
