@@ -185,6 +185,10 @@ impl Walk {
     ) -> Marks {
         let mut level = Level::default();
         let mut visit = |name: &str, pair: Pair<'_>| {
+            // Most fields are unchanged strings, which need no shape.
+            if pair.old.is_some_and(Value::is_string) && pair.old == pair.new {
+                return;
+            }
             let at = Trail::Field(at, name);
             match shape.child(name) {
                 Some(child) => level.push(|| PathElement::field(name), self.node(child, pair, &at)),
