@@ -18,10 +18,10 @@ use crate::value::Lookup;
 pub fn decode(entries: Option<&Value>) -> Result<Vec<Manager>, String> {
     let entries = entries.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let mut managers: Vec<Manager> = Vec::with_capacity(entries.len());
-    let mut places: BTreeMap<String, usize> = BTreeMap::new();
+    let mut places: BTreeMap<Identity, usize> = BTreeMap::new();
     for (index, entry) in entries.iter().enumerate() {
         let manager = decode_entry(index, entry)?;
-        let place = *places.entry(manager.identity.sort_key()).or_insert(managers.len());
+        let place = *places.entry(manager.identity.clone()).or_insert(managers.len());
         match managers.get_mut(place) {
             Some(earlier) => *earlier = manager,
             None => managers.push(manager),

@@ -24,7 +24,7 @@ impl Operation {
 }
 
 /// The key that distinguishes field managers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Identity {
     /// Name given by the client.
     pub manager: String,
