@@ -160,8 +160,11 @@ pub fn may_create(context: &Context<'_>) -> Result<(), ApiError> {
 pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), ApiError> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
-    let group = object.pointer("/spec/group").and_then(Value::as_str).unwrap_or_default();
-    if is_crd(context.kind) && old.is_none() && group.ends_with(RESERVED_GROUPS) {
+    if is_crd(context.kind)
+        && old.is_none()
+        && let Some(group) = object["spec"]["group"].as_str()
+        && group.ends_with(RESERVED_GROUPS)
+    {
         return Err(ApiError::forbidden(subject(), format!("{group} is a reserved group")));
     }
     may_change_metadata(context.user, object, old).map_err(|why| ApiError::forbidden(subject(), why))

@@ -47,19 +47,22 @@ pub fn validate_entries(object: &Value, causes: &mut Vec<Cause>) {
         if causes.len() >= CAUSES_MAX {
             return;
         }
-        let at = format!("metadata.managedFields[{index}]");
+        let at = |name: &str| format!("metadata.managedFields[{index}].{name}");
         let text = |name: &str| entry.field(name).and_then(Value::as_str).unwrap_or_default();
         let operation = text("operation");
         if !matches!(operation, "Apply" | "Update") {
-            causes.push(Cause::invalid(format!("{at}.operation"), operation, "must be `Apply` or `Update`"));
+            causes.push(Cause::invalid(at("operation"), operation, "must be `Apply` or `Update`"));
         }
         let fields_type = text("fieldsType");
         if !matches!(fields_type, "" | "FieldsV1") {
-            causes.push(Cause::invalid(format!("{at}.fieldsType"), fields_type, "must be `FieldsV1`"));
+            causes.push(Cause::invalid(at("fieldsType"), fields_type, "must be `FieldsV1`"));
         }
-        validate(text("manager"), &format!("{at}.manager"), causes);
+        let manager = text("manager");
+        if manager.len() > NAME_BYTES_MAX || !manager.chars().all(is_printable) {
+            validate(manager, &at("manager"), causes);
+        }
         if text("subresource").len() > SUBRESOURCE_BYTES_MAX {
-            causes.push(Cause::too_long(format!("{at}.subresource"), SUBRESOURCE_BYTES_MAX));
+            causes.push(Cause::too_long(at("subresource"), SUBRESOURCE_BYTES_MAX));
         }
     }
 }
