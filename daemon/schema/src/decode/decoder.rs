@@ -8,7 +8,7 @@ use super::zero::{build, zero};
 use super::{COMPLAINTS_MAX, FieldValidation};
 use crate::cause::quote;
 use crate::field::{Alternative, Field, FieldKind, Presence, TypeDescriptor};
-use crate::json::{Duplicates, Malformed, Reader, Token, VALUES_MAX};
+use crate::json::{Malformed, Reader, Token, VALUES_MAX};
 use crate::quantity;
 use crate::time::{Moment, Precision};
 
@@ -174,7 +174,7 @@ impl<'a> Decoder<'a> {
                 let mut slots = self.slots(descriptor, place)?;
                 Ok(Some(Value::Object(build(descriptor, &mut slots))))
             }
-            (FieldKind::Any, _) => self.reader.value(&mut Duplicates::default()).map(Some),
+            (FieldKind::Any, _) => self.reader.plain_value().map(Some),
             (FieldKind::Double, Token::Number) => self.double(go, place),
             (FieldKind::Quantity, _) => self.quantity(token),
             (FieldKind::Json(_), _) => self.json().map(Some),
@@ -236,7 +236,7 @@ impl<'a> Decoder<'a> {
     }
 
     fn json(&mut self) -> Result<Value, Malformed> {
-        let mut value = self.reader.value(&mut Duplicates::default())?;
+        let mut value = self.reader.plain_value()?;
         self.spend(canonical_json(&mut value))?;
         Ok(value)
     }
