@@ -190,6 +190,14 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
+        // Each stream with an event wakes the connection, and tokio runs it before the next stream. One poll after the
+        // round takes all their frames. A long response does not wait.
+        if this.asked && this.socket.inner().gathered.len() < RECORD_BYTES {
+            this.turn.task.register(context.waker());
+            if !this.turn.come.load(Ordering::Acquire) {
+                return Poll::Pending;
+            }
+        }
         if let Poll::Ready(result) = Pin::new(&mut this.connection).poll(context) {
             return Poll::Ready(Some(result));
         }
@@ -230,12 +238,15 @@ const BATCH_BYTES: usize = 4 * RECORD_BYTES;
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::future::poll_fn;
     use std::pin::Pin;
+    use std::task::Poll;
 
+    use futures_util::FutureExt;
     use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-    use super::Socket;
+    use super::{RECORD_BYTES, Socket};
 
     #[tokio::test]
     async fn every_byte_arrives_once_and_in_order_whatever_the_sizes() {
@@ -285,6 +296,28 @@ mod tests {
         tokio::select! {
             _ = socket.gathering(connection) => unreachable!("the connection does not end"),
             read = far.read(&mut found) => assert_eq!(read.unwrap(), 10_000),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_with_a_short_write_is_not_polled_again_before_the_round() {
+        for (size, expected) in [(1000, 1), (RECORD_BYTES, 3)] {
+            let (near, mut far) = tokio::io::duplex(1 << 20);
+            let socket = Socket::new(near);
+            let (mut writer, polls, bytes) = (socket.clone(), Cell::new(0), vec![7; size]);
+            let mut connection = socket.gathering(poll_fn(|context| {
+                polls.set(polls.get() + 1);
+                assert!(Pin::new(&mut writer).poll_write(context, &bytes).is_ready());
+                Poll::<std::io::Result<()>>::Pending
+            }));
+            for _ in 0..3 {
+                assert!((&mut connection).now_or_never().is_none());
+            }
+            assert_eq!(polls.get(), expected);
+            tokio::task::yield_now().await;
+            assert!((&mut connection).now_or_never().is_none());
+            let mut found = vec![0; 1 << 20];
+            assert_eq!(far.read(&mut found).now_or_never().unwrap().unwrap(), (expected + 1) * size);
         }
     }
 
