@@ -127,7 +127,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Socket<S> {
         }
         let before = inner.gathered.len();
         let length = parts.iter().map(|part| part.len()).sum::<usize>();
-        if before + length > RECORD_BYTES {
+        // Only a long response gets the large buffer, which is freed afterwards. A burst of events reuses the small one.
+        if before + length > 2 * RECORD_BYTES {
             inner.gathered.reserve(BATCH_BYTES + RECORD_BYTES - before);
         }
         for part in parts {
