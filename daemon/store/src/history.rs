@@ -136,6 +136,16 @@ impl History {
         }
     }
 
+    /// Evicts events up to a revision until the window has at most `bytes_max`, and retains as many bytes of them.
+    pub(crate) fn shorten(&mut self, bytes_max: usize, up_to: Revision) {
+        while self.bytes > bytes_max && self.events.front().is_some_and(|event| event.revision <= up_to) {
+            let Some(event) = self.events.pop_front() else { break };
+            self.bytes -= event.bytes();
+            self.oldest = event.revision;
+            self.retained.push(event, bytes_max.min(self.limits.retained_bytes_max));
+        }
+    }
+
     /// Raises the revision without an event, unless it is that high already. The window keeps its events.
     pub(crate) fn jump(&mut self, to: Revision) {
         if to > self.newest {

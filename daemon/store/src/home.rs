@@ -37,13 +37,13 @@ pub enum HomeError {
         /// The limit.
         bytes_max: usize,
     },
-    /// The disk has no space for a transaction that grows the state. Nothing was applied. Other transactions are still
-    /// accepted while a little space remains.
+    /// The disk or the memory has no space for a transaction that grows the state. Nothing was applied. Other
+    /// transactions are still accepted while a little space remains.
     #[error("group {group} takes nothing more: {why}")]
     StorageFull {
         /// The group.
         group: GroupId,
-        /// Details about the free space.
+        /// What is short.
         why: String,
     },
     /// The replica did not reach the revision before the timeout.
@@ -66,6 +66,18 @@ pub enum MemoryLevel {
     Low,
     /// Nothing may grow. The rest is for reads, deletions, Raft and moves away.
     Exhausted,
+}
+
+impl MemoryLevel {
+    /// The name in metrics and in a daemon's status.
+    #[must_use]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Ample => "ample",
+            Self::Low => "low",
+            Self::Exhausted => "exhausted",
+        }
+    }
 }
 
 /// This daemon's memory at the last measurement.
@@ -106,7 +118,8 @@ pub trait Home: Send + Sync + 'static {
     /// Any [`HomeError`] except `Behind`. After [`HomeError::Unknown`] the transaction may or may not take effect.
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>>;
 
-    /// Whether [`Home::submit`] accepts a transaction that grows the state ([`Txn::grows`]).
+    /// Whether [`Home::submit`] accepts any transaction that grows the state ([`Txn::grows`]): the disk has room, and
+    /// all daemons of the region have ample memory.
     fn has_room(&self) -> bool {
         true
     }

@@ -83,6 +83,14 @@ impl Machine {
         }
     }
 
+    /// Evicts published events until the window has at most `bytes_max`, which frees the objects that they deleted.
+    /// Readers hold them until the next [`Machine::publish`].
+    pub fn shorten_history(&mut self, bytes_max: usize) {
+        if let Some(shown) = self.shown {
+            self.state.history.shorten(bytes_max, shown);
+        }
+    }
+
     /// Replaces the state with a snapshot of the same group. Readers see it after [`Machine::publish`]. An error leaves
     /// the state unchanged.
     ///

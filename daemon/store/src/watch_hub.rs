@@ -180,6 +180,18 @@ impl WatchHub {
         Subscription { hub: Arc::clone(self), topic: Arc::clone(&visited.topic), scope, position: after }
     }
 
+    /// Drops the events that have left the window from all rings. Visits every topic.
+    pub fn forget_compacted(&self) {
+        let oldest = self.view().oldest();
+        for watched in locked(&self.topics).by_prefix.values() {
+            let mut ring = locked(&watched.topic.ring);
+            while let Some(revision) = ring.events.front().map(|event| event.revision).filter(|at| *at <= oldest) {
+                ring.events.pop_front();
+                ring.base = revision;
+            }
+        }
+    }
+
     /// Publishes a state to readers, and the events since the previous state to subscribers. `None` means that those
     /// events are unknown (a snapshot was installed); subscribers that are behind then fall back to the window.
     pub(crate) fn publish(&self, state: Arc<State>, events: Option<Vec<Arc<Event>>>) {

@@ -15,6 +15,7 @@ mod members;
 mod operations;
 mod ownership;
 mod past;
+mod reserve;
 mod restored;
 mod revival;
 mod rig;
