@@ -15,7 +15,7 @@ use hanse_api_context::Context;
 use hanse_api_http::lifecycle::STAGES;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
-use hanse_api_kinds::shard::{self, CORDON, FORMAT, SETTINGS, SITES};
+use hanse_api_kinds::shard::{self, CORDON, FORMAT, MEMORY_RESERVE, SETTINGS, SITES};
 use hanse_api_kinds::workspace_type;
 
 /// Checks a write. `old` is null for a creation.
@@ -82,7 +82,7 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Ap
     ];
     if context.subresource != Subresource::Object
         || fixed.iter().any(|field| object.pointer(field) != old.pointer(field))
-        || [SITES, FORMAT, SETTINGS]
+        || [SITES, FORMAT, SETTINGS, MEMORY_RESERVE]
             .iter()
             .any(|key| metadata::annotation(object, key) != metadata::annotation(old, key))
     {

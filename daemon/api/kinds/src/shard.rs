@@ -24,6 +24,8 @@ pub const SITES: &str = "hanse.dev/sites";
 pub const FORMAT: &str = "hanse.dev/format";
 /// Annotation of a Shard: the settings of the region's leader that matter to a workspace that moves there, in JSON.
 pub const SETTINGS: &str = "hanse.dev/settings";
+/// Annotation of a Shard while a daemon of the region is short of memory: the bytes by which its state may still grow.
+pub const MEMORY_RESERVE: &str = "hanse.dev/memory-reserve";
 
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +36,8 @@ pub enum Capacity {
     AboveSoftLimit,
     /// The number of workspaces has reached the Shard's hard limit.
     AtHardLimit,
+    /// A daemon of the region is short of memory.
+    ShortOfMemory,
     /// The Shard has the cordon annotation, whatever its number of workspaces.
     Cordoned,
 }
@@ -73,7 +77,7 @@ pub fn used(state: &State) -> u64 {
 /// A region's capacity. Uses the local count for this region, and the published count for another.
 pub fn capacity(state: &State, name: &str) -> Capacity {
     // Most Shards have no limits. This check avoids parsing them for each new workspace.
-    let may_limit = |text: &str| text.contains(CORDON) || text.contains("\"resourceLimits\"");
+    let may_limit = |text: &str| [CORDON, MEMORY_RESERVE, "\"resourceLimits\""].iter().any(|mark| text.contains(*mark));
     let shard = stored(state, name).filter(|bytes| std::str::from_utf8(bytes).is_ok_and(may_limit));
     let Some(shard) = shard.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else {
         return Capacity::Free;
@@ -85,10 +89,18 @@ pub fn capacity(state: &State, name: &str) -> Capacity {
     };
     match metadata::annotation(&shard, CORDON) {
         Some(_) => Capacity::Cordoned,
+        None if metadata::annotation(&shard, MEMORY_RESERVE).is_some() => Capacity::ShortOfMemory,
         None if reached("hard") => Capacity::AtHardLimit,
         None if reached("soft") => Capacity::AboveSoftLimit,
         None => Capacity::Free,
     }
+}
+
+/// The [reserve](MEMORY_RESERVE) of a region; `None` while its memory is ample.
+pub fn memory_reserve(state: &State, name: &str) -> Option<u64> {
+    let is_short = |bytes: &Bytes| std::str::from_utf8(bytes).is_ok_and(|text| text.contains(MEMORY_RESERVE));
+    let shard: Value = serde_json::from_slice(&stored(state, name).filter(is_short)?).ok()?;
+    metadata::annotation(&shard, MEMORY_RESERVE)?.parse().ok()
 }
 
 /// A quantity as a count; `None` for a negative one.
@@ -107,6 +119,9 @@ pub fn set_status(shard: &mut Value, used: u64, now: &str) {
     if metadata::annotation(shard, CORDON).is_some() {
         schedulable = condition("Schedulable", "False");
         schedulable["reason"] = "Cordoned".into();
+    } else if metadata::annotation(shard, MEMORY_RESERVE).is_some() {
+        schedulable = condition("Schedulable", "False");
+        schedulable["reason"] = "ShortOfMemory".into();
     }
     shard["status"] = json!({"used": {"workspaces": used.to_string()}, "conditions": [schedulable, condition("ResourceLimitsApplied", "True")]});
 }

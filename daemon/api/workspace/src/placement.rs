@@ -108,6 +108,7 @@ pub(crate) fn expect_room(room: Capacity, region: &str, name: &str) -> Result<()
     let why = match room {
         Capacity::Free | Capacity::AboveSoftLimit => return Ok(()),
         Capacity::AtHardLimit => "has reached its limit of workspaces",
+        Capacity::ShortOfMemory => "is short of memory (see `hanse status`)",
         Capacity::Cordoned => "is cordoned",
     };
     let why = format!("Unschedulable: region {region} {why}: choose another one in spec.location.selector");

@@ -17,9 +17,11 @@ use hanse_schema::decode::object::redecode;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
+use hanse_store::growth::shortage;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
+use hanse_store::record;
 use hanse_store::sites::Sites;
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
@@ -31,7 +33,7 @@ use hanse_api_authn::token::Issuer;
 use hanse_api_http::federation::locate::root;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::reference;
-use hanse_api_kinds::shard::{self, CORDON, REPRESENTATION, SHARDS};
+use hanse_api_kinds::shard::{self, CORDON, MEMORY_RESERVE, REPRESENTATION, SHARDS};
 use hanse_api_kinds::stored_object::{self, annotate_cluster, set_annotation, set_label};
 use hanse_api_kinds::workspace_type::{self, BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::copy;
@@ -185,10 +187,11 @@ impl Reconciler for SystemObjects {
                 return Ok(Wake::after(PAUSE));
             }
             let resources = [LOGICAL_CLUSTERS, WORKSPACES, WORKSPACE_TYPES, SHARDS, &copy::stored_as(SHARDS)];
-            let scopes = resources
-                .into_iter()
-                .map(|resource| scope(resource, None))
-                .chain([Sites::scope(), profile::raisings()]);
+            let scopes = resources.into_iter().map(|resource| scope(resource, None)).chain([
+                Sites::scope(),
+                profile::raisings(),
+                record::scope(shortage::KIND),
+            ]);
             let changes = Changes::In(scopes.collect(), seen);
             let signal: BoxFuture<'static, ()> = match self.keys.clone().map(rotation) {
                 Some(rotated) => Box::pin(async move { drop(select(rotated, moved).await) }),
@@ -241,6 +244,11 @@ fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
     for field in ["baseURL", "externalURL", "virtualWorkspaceURL"] {
         own["spec"][field] = region.url.as_str().into();
     }
+    if let Some(bytes) = shortage::reserve(state) {
+        set_annotation(&mut own, MEMORY_RESERVE, &bytes.to_string());
+    } else if let Some(Value::Object(annotations)) = own.pointer_mut("/metadata/annotations") {
+        annotations.retain(|key, _| key != MEMORY_RESERVE);
+    }
     shard::set_status(&mut own, shard::used(state), now);
     survival::describe_own(&mut own, state);
     profile::describe_own(&mut own, state, settings);
@@ -248,8 +256,10 @@ fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
         let mut copy = shard::get(state, name)
             .unwrap_or_else(|| json!({"metadata": {"name": name, "labels": labels(name, region)}}));
         copy["metadata"]["annotations"] = json!({REPRESENTATION: "true"});
-        if let Some(cordon) = metadata::annotation(original, CORDON) {
-            set_annotation(&mut copy, CORDON, cordon);
+        for key in [CORDON, MEMORY_RESERVE] {
+            if let Some(text) = metadata::annotation(original, key) {
+                set_annotation(&mut copy, key, text);
+            }
         }
         survival::describe_copy(&mut copy, original);
         profile::describe_copy(&mut copy, original);

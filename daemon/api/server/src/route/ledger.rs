@@ -8,7 +8,7 @@ use hanse_api_http::federation::moving;
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::net::BoxFuture;
 use hanse_store::format;
-use hanse_store::home::{Home, HomeError};
+use hanse_store::home::{Home, HomeError, Memory};
 use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Refusal, Txn};
 use hanse_store::watch_hub::WatchHub;
@@ -89,6 +89,10 @@ impl Home for Ledger {
 
     fn has_room(&self) -> bool {
         self.home.has_room()
+    }
+
+    fn memory(&self) -> Memory {
+        self.home.memory()
     }
 
     fn is_settled(&self) -> BoxFuture<'_, bool> {

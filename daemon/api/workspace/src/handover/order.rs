@@ -172,6 +172,7 @@ fn expect_room(state: &State, id: &ClusterId, target: &RegionView) -> Result<(),
     match shard::capacity(state, to.as_str()) {
         Capacity::Free | Capacity::AboveSoftLimit => {}
         Capacity::AtHardLimit => return full("has reached its limit of workspaces: choose another one"),
+        Capacity::ShortOfMemory => return full("is short of memory: choose another one"),
         Capacity::Cordoned => return full("is cordoned: choose another one"),
     }
     if !target.reachable {
