@@ -127,7 +127,7 @@ fn start(command: Command) -> anyhow::Result<()> {
             setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
             let config = Config::load(&args.config)?;
             log::start(config.log_format)?;
-            let runtime = threads::runtime(workers())?;
+            let runtime = threads::runtime(threads::workers())?;
             let ended = runtime.block_on(run::run(config, args.stop_with_stdin));
             // A blocking call that still waits for the disk must not hold the process up.
             runtime.shutdown_timeout(Duration::from_secs(1));
@@ -165,13 +165,6 @@ fn start(command: Command) -> anyhow::Result<()> {
     }
     Ok(())
 }
-
-/// One worker thread for each core, at most eight: more would only wait for the state machine, which applies serially.
-fn workers() -> usize {
-    std::thread::available_parallelism().map_or(2, usize::from).clamp(2, THREADS_MAX)
-}
-
-const THREADS_MAX: usize = 8;
 
 /// Formats an error on one line, because supervisors show one line. This program's errors include their sources in
 /// their own messages.

@@ -78,6 +78,8 @@ pub(crate) struct Config {
     pub(crate) raft: Timing,
     /// Bytes of the data's file system that stay free: see [`crate::process::disk_space`].
     pub(crate) disk_reserve_bytes: u64,
+    /// The most memory that the daemon should use: see [`crate::process::memory`].
+    pub(crate) memory_bytes: Option<u64>,
     /// The keys that log and snapshots are encrypted with.
     pub(crate) encryption_keys: Option<PathBuf>,
 }

@@ -1,12 +1,13 @@
 //! The process and its machine: a daemon's interface to the operating system and the service manager.
 //!
-//! Three mechanisms handle local faults. `disk_space` rejects growth before the disk is full. `watchdog` aborts the
+//! `disk_space` and `memory` measure what is left, so that growth is rejected in time. `watchdog` aborts the
 //! process when one of its loops stops beating. A disk that stalls is Raft's concern (`raft/src/disk_watch.rs`): the
 //! replica hands over leadership and stays out of its group until the disk responds. A disk error ends the daemon.
 
 pub(crate) mod disk_space;
 pub(crate) mod lock;
 pub(crate) mod log;
+pub(crate) mod memory;
 pub(crate) mod notify;
 pub(crate) mod owner;
 pub(crate) mod privacy;

@@ -10,7 +10,7 @@
 //! has lost its majority. Each such start is a new lineage with a Raft group name of its own, so that replicas of the
 //! lost group are ignored. `lost` writes out what only the disk of such a replica holds.
 //!
-//! Reading order: [`home`], `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`,
+//! Reading order: [`home`], `memory_guard`, `bootstrap`; `first_start`, `log_position`, `divergence`, `lineage`, `notice`; `restore`, `recover`,
 //! `swap`.
 
 pub(crate) mod bootstrap;
@@ -23,6 +23,7 @@ pub(crate) mod leadership;
 pub(crate) mod lineage;
 pub(crate) mod log_position;
 pub(crate) mod lost;
+pub(crate) mod memory_guard;
 pub(crate) mod notice;
 pub(crate) mod recover;
 pub(crate) mod restore;

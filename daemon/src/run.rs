@@ -53,6 +53,7 @@ use crate::node::{Dependencies, Node, Stops, Tasks};
 use crate::peers::fence::Restart;
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
+use crate::process::memory::Gauge;
 use crate::process::notify::{Progress, notify, ready};
 use crate::process::privacy;
 use crate::process::tasks::SpawnBoxed;
@@ -63,6 +64,7 @@ use crate::replica::first_start::{self, FoundingError};
 use crate::replica::home::{GroupHome, StoreMachine};
 use crate::replica::lineage::{self, LineageError};
 use crate::replica::log_position::{self, PositionError};
+use crate::replica::memory_guard::{GuardedMachine, MemoryGuard};
 use crate::replica::notice::{Notice, Trust};
 use crate::replica::succession::{is_following, own_notice};
 use crate::replica::swap::{self, SwapError};
@@ -242,6 +244,8 @@ struct Process {
     renewal: RenewalState,
     space: Space,
     reserve: Reserve,
+    gauge: Arc<Gauge>,
+    guard: Arc<MemoryGuard>,
 }
 
 /// Sockets opened before the group starts, so that a daemon that cannot serve fails before it takes part.
@@ -281,7 +285,8 @@ impl Daemon {
         };
         let space = Space::default();
         let reserve = Reserve { directory: config.data.clone(), bytes: config.disk_reserve_bytes };
-        let (group, home) = start_group(&config, replica, environment, &space, &reserve, admin).await?;
+        let gauge = Arc::new(Gauge::new(config.memory_bytes));
+        let (group, home, guard) = start_group(&config, replica, environment, &space, &reserve, &gauge, admin).await?;
         first_start::note(&config);
         let node = Node::new(Dependencies {
             trust: Trust::Roots(key_files::roots(&config)?),
@@ -304,13 +309,14 @@ impl Daemon {
         }
         Ok(Self::spawn(
             &node,
-            Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve },
+            Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve, gauge, guard },
         ))
     }
 
     /// Starts the node and the process's own tasks.
     fn spawn(node: &Node, process: Process) -> Self {
-        let Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve } = process;
+        let Process { mesh, incoming, sockets, serving, credentials, audit, renewal, space, reserve, gauge, guard } =
+            process;
         let (stop_work, stop) = watch::channel(false);
         let (stop_peers, peers_stop) = watch::channel(false);
         let Node { config, random, group, api, overview, .. } = node;
@@ -340,7 +346,8 @@ impl Daemon {
         work.spawn_boxed(own_address.run(stop.clone()));
         let join_server = JoinServer { verbs: Arc::clone(overview.verbs()), random: Arc::clone(random) };
         work.spawn_boxed(join_server.run(mesh.take_joins(), stop.clone()));
-        work.spawn_boxed(disk_space::watch(space, reserve, group.clone(), stop.clone()));
+        work.spawn_boxed(disk_space::watch(space, reserve, gauge, group.clone(), stop.clone()));
+        work.spawn_boxed(guard.run(Arc::clone(&node.home), config.daemon, stop.clone()));
         work.spawn_boxed(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
         work.spawn_boxed(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
         work.spawn_boxed(Arc::clone(&overview.agreement).run(node.forwarding.clone(), Arc::clone(api), stop.clone()));
@@ -404,16 +411,18 @@ async fn start_group(
     seams: Environment,
     space: &Space,
     reserve: &Reserve,
+    gauge: &Arc<Gauge>,
     admin: &UnixListener,
-) -> Result<(Group, Arc<dyn Home>), RunError> {
+) -> Result<(Group, Arc<dyn Home>, Arc<MemoryGuard>), RunError> {
     socket::while_starting(admin, "waits for room on its disk", disk_space::wait_for_room(space, reserve)).await;
     let machine = hanse_store::machine::Machine::new(group_of(&config.region));
     let hub = Arc::clone(machine.hub());
+    let guard = Arc::new(MemoryGuard::new(Arc::clone(gauge), Arc::clone(&hub), Arc::clone(&seams.clock)));
 
-    let group = Group::start(replica, StoreMachine(machine), seams);
+    let group = Group::start(replica, GuardedMachine::new(StoreMachine(machine), Arc::clone(&guard)), seams);
     let group = socket::while_starting(admin, "reads its log", group).await?;
-    let home = GroupHome::new(group_of(&config.region), group.clone(), hub).within(space.clone());
-    Ok((group, Arc::new(home)))
+    let home = GroupHome::new(group_of(&config.region), group.clone(), hub).within(space.clone(), Arc::clone(&guard));
+    Ok((group, Arc::new(home), guard))
 }
 
 /// The loops that the watchdog watches, and the tasks that beat for those that cannot themselves.

@@ -196,6 +196,15 @@ pub(crate) struct DaemonStatus {
     pub(crate) disk_total_bytes: Option<u64>,
     /// Whether it rejects writes that enlarge the state, because disk space is low.
     pub(crate) disk_low: bool,
+    /// The most memory that it may use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_limit_bytes: Option<u64>,
+    /// The memory that counts against that limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_used_bytes: Option<u64>,
+    /// `ample`, `low` or `exhausted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_level: Option<String>,
     /// The failure that has permanently stopped its group.
     pub(crate) failure: Option<String>,
     /// Whether its consensus engine responds.

@@ -63,6 +63,15 @@ groups:
     expr: increase(hanse_raft_disk_stalls_total[1h]) > 0
     labels: {severity: warning}
     annotations: {summary: 'The disk did not answer for more than a second. Replace it.'}
+  - alert: HanseMemoryFills
+    expr: hanse_memory_bytes{of="used"} / ignoring (of) hanse_memory_bytes{of="limit"} > 0.33
+    for: 1m
+    labels: {severity: warning}
+    annotations: {summary: 'From 40 % of its limit, the daemon refuses workspaces that grow much. Look at `hanse top`, or give it more memory.'}
+  - alert: HanseMemoryShort
+    expr: hanse_memory_level{level="ample"} == 0
+    labels: {severity: critical}
+    annotations: {summary: 'The region takes no new workspaces, and writes that add data may get 507. `hanse status` says what to do.'}
   - alert: HanseFollowerLags
     expr: (hanse_raft_follower_lag_entries > 10000) * on (job, instance, daemon) group_left (name) hanse_peer_info
     for: 1m

@@ -29,6 +29,7 @@ mod load;
 mod lost;
 mod malformed;
 mod members;
+mod memory_limit;
 mod mounts;
 mod names;
 mod objects;

@@ -4,6 +4,8 @@
 //! report about itself. It infers from the other daemons the faults that a daemon cannot report (it is down, or
 //! receives nothing).
 
+mod memory;
+
 use std::collections::BTreeMap;
 
 use hanse_store::format;
@@ -270,6 +272,7 @@ impl Findings {
             );
         }
         self.disk(&about, daemon);
+        self.findings.extend(memory::finding(&about, daemon));
         self.clock(&about, daemon);
         self.certificates(&about, daemon);
         for error in &daemon.credential_errors {

@@ -16,7 +16,7 @@ use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
 use hanse_raft::group::Group;
 use hanse_runner::metrics::RunnerMetrics;
-use hanse_store::home::Home;
+use hanse_store::home::{Home, MemoryLevel};
 use hanse_sync::mesh::LinkState;
 
 use crate::admin::agreement::Agreement;
@@ -76,6 +76,7 @@ impl Sources {
         self.group.write_metrics(out);
         self.write_state(out);
         self.write_disk(out);
+        self.write_memory(out);
         self.write_links(out);
         site_metrics::write(out, &self.home.read_local(), &self.group.status(), &self.forwarding);
         self.write_certificates(out);
@@ -127,6 +128,16 @@ impl Sources {
         let (topics, subscriptions) = self.home.hub().visited();
         out.sample(&TOPICS, &[], topics as u64);
         out.sample(&SUBSCRIPTIONS, &[], subscriptions as u64);
+    }
+
+    fn write_memory(&self, out: &mut Exposition) {
+        let memory = self.home.memory();
+        let Some(limit) = memory.limit else { return };
+        out.sample(&MEMORY_BYTES, &["used"], memory.used);
+        out.sample(&MEMORY_BYTES, &["limit"], limit);
+        for level in [MemoryLevel::Ample, MemoryLevel::Low, MemoryLevel::Exhausted] {
+            out.sample(&MEMORY_LEVEL, &[level.as_str()], u64::from(level == memory.level));
+        }
     }
 
     fn write_links(&self, out: &mut Exposition) {
@@ -204,6 +215,13 @@ const DISK_BYTES: Metric = Metric::gauge(
     "hanse_disk_bytes",
     &["of"],
     "Bytes of the file system of the data: `free` for the daemon, and `total`",
+);
+const MEMORY_BYTES: Metric =
+    Metric::gauge("hanse_memory_bytes", &["of"], "Bytes of the daemon's memory: `used`, and its `limit`");
+const MEMORY_LEVEL: Metric = Metric::gauge(
+    "hanse_memory_level",
+    &["level"],
+    "1 for the daemon's level of memory: `ample`, `low` (workspaces that grow much are refused), `exhausted` (all growth is)",
 );
 const TOPICS: Metric =
     Metric::gauge("hanse_store_topics", &[], "Resources of logical clusters that somebody watches or waits for here");
@@ -288,7 +306,7 @@ const BUILD: Metric = Metric::gauge(
 
 /// The metrics of this file, for the reference page.
 #[cfg(test)]
-const METRICS: [&Metric; 35] = [
+const METRICS: [&Metric; 37] = [
     &REVISION,
     &DIFFERING,
     &OBJECTS,
@@ -296,6 +314,8 @@ const METRICS: [&Metric; 35] = [
     &WINDOW_EVENTS,
     &WINDOW_BYTES,
     &DISK_BYTES,
+    &MEMORY_BYTES,
+    &MEMORY_LEVEL,
     &TOPICS,
     &SUBSCRIPTIONS,
     &LINK_UP,

@@ -166,7 +166,7 @@ impl Overview {
         let TreeDigest { heads, workspaces, digest } = self.digest(&view).await;
         let engine_responds = timeout(ENGINE_MAX, self.group.engine_responds()).await.unwrap_or(false);
         let failure = self.group.failure().borrow().as_ref().map(ToString::to_string);
-        let space = self.space.bytes();
+        let (space, memory) = (self.space.bytes(), self.home.memory());
         DaemonStatus {
             name: self.config.own().name.clone(),
             daemon: self.config.daemon.0,
@@ -217,6 +217,9 @@ impl Overview {
             disk_free_bytes: space.map(|(free, _)| free),
             disk_total_bytes: space.map(|(_, total)| total),
             disk_low: self.space.room() != SpaceLevel::Ample,
+            memory_limit_bytes: memory.limit,
+            memory_used_bytes: Some(memory.used),
+            memory_level: Some(memory.level.as_str().to_owned()),
             failure,
             engine_responds: Some(engine_responds),
             certificates: self.certificates().await,

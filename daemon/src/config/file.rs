@@ -22,6 +22,8 @@ use super::{
 /// With a shorter lifetime, a busy machine could miss the renewal.
 const CERTIFICATE_LIFE_MIN: Duration = Duration::from_secs(5);
 const CERTIFICATE_LIFE_MAX: Duration = Duration::from_secs(400 * 24 * 3600);
+/// With less, an empty daemon could be short of memory.
+const MEMORY_MB_MIN: u32 = 64;
 
 /// The file's schema, before validation.
 #[derive(Deserialize)]
@@ -44,6 +46,7 @@ pub(super) struct File {
     pid_file: NonEmptyPath,
     #[serde(default)]
     log_format: LogFormat,
+    memory_mb: Option<Spanned<u32>>,
     api: FileApi,
     peers: FilePeers,
     member: Vec<Spanned<FileMember>>,
@@ -252,6 +255,7 @@ impl File {
             admin_socket: directory.join(self.admin_socket),
             pid_file: directory.join(self.pid_file),
             log_format: self.log_format,
+            memory_bytes: self.memory_mb.as_ref().map(check_memory).transpose()?,
             api,
             peers: self.peers.check(directory, lookup)?,
             members,
@@ -264,6 +268,16 @@ impl File {
             encryption_keys: self.disk.encryption_keys.map(|keys| directory.join(keys)),
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
         })
+    }
+}
+
+fn check_memory(megabytes: &Spanned<u32>) -> Result<u64, ConfigProblem> {
+    match *megabytes.get_ref() {
+        given if given >= MEMORY_MB_MIN => Ok(u64::from(given) << 20),
+        given => Err((
+            Some(megabytes.span()),
+            format!("memory_mb = {given}: write at least {MEMORY_MB_MIN}, or remove the key"),
+        )),
     }
 }
 

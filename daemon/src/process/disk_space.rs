@@ -22,6 +22,7 @@ use rustix::io::Errno;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use crate::process::memory::Gauge;
 use crate::process::notify::{Progress, notify};
 
 /// The level of free disk space.
@@ -134,19 +135,29 @@ pub(crate) async fn wait_for_room(space: &Space, reserve: &Reserve) {
     }
 }
 
-/// Polls the disk until `stop` is set.
-pub(crate) async fn watch(space: Space, reserve: Reserve, group: Group, mut stop: watch::Receiver<bool>) {
+/// Polls the disk and the memory until `stop` is set.
+pub(crate) async fn watch(
+    space: Space,
+    reserve: Reserve,
+    gauge: Arc<Gauge>,
+    group: Group,
+    mut stop: watch::Receiver<bool>,
+) {
     let mut before = space.room();
     loop {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
             () = sleep(LOOK_EVERY) => {}
         }
-        let directory = reserve.directory.clone();
+        let (directory, gauge) = (reserve.directory.clone(), Arc::clone(&gauge));
+        let look = move || {
+            gauge.poll();
+            measure(&directory)
+        };
         // A stalled disk is reported elsewhere. Wait for a measurement that hangs with it instead of starting another.
         let measured = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return,
-            measured = tokio::task::spawn_blocking(move || measure(&directory)) => measured,
+            measured = tokio::task::spawn_blocking(look) => measured,
         };
         let Some(bytes) = measured.ok().flatten() else { continue };
         let room = space.note(bytes, reserve.bytes);

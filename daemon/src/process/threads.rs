@@ -8,6 +8,15 @@ use tokio::runtime::{Builder, Handle, Runtime};
 /// All threads of the process's runtime, workers included.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 
+const THREADS_MAX: usize = 8;
+/// Walks of objects recurse for each level. Only pages that are touched take memory.
+pub(crate) const STACK_BYTES: usize = 16 << 20;
+
+/// One worker thread for each core, at most eight: more would only wait for the state machine, which applies serially.
+pub(crate) fn workers() -> usize {
+    std::thread::available_parallelism().map_or(2, usize::from).clamp(2, THREADS_MAX)
+}
+
 /// Builds a runtime with this many workers.
 ///
 /// # Errors
@@ -21,8 +30,7 @@ pub(crate) fn runtime(workers: usize) -> io::Result<Runtime> {
     };
     Builder::new_multi_thread()
         .worker_threads(workers)
-        // Walks of objects recurse for each level. Only pages that are touched take memory.
-        .thread_stack_size(16 << 20)
+        .thread_stack_size(STACK_BYTES)
         .on_thread_start(begins)
         .on_thread_stop(ends)
         .enable_all()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hanse_base::id::{GroupId, Revision};
 use hanse_base::net::BoxFuture;
-use hanse_store::home::{Home, HomeError};
+use hanse_store::home::{Home, HomeError, Memory};
 use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
 use hanse_store::watch_hub::WatchHub;
@@ -59,6 +59,10 @@ impl Home for HeldHome {
 
     fn has_room(&self) -> bool {
         self.home.has_room()
+    }
+
+    fn memory(&self) -> Memory {
+        self.home.memory()
     }
 
     fn hub(&self) -> &Arc<WatchHub> {

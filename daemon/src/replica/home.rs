@@ -11,7 +11,7 @@ use hanse_base::net::BoxFuture;
 use hanse_raft::error::{ProposeError, ReadError};
 use hanse_raft::group::Group;
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
-use hanse_store::home::{Home, HomeError};
+use hanse_store::home::{Home, HomeError, Memory};
 use hanse_store::sites::Sites;
 use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::names::with_names;
 use crate::process::disk_space::{Space, SpaceLevel};
+use crate::replica::memory_guard::MemoryGuard;
 
 /// The timeout of [`Home::is_settled`], and the interval of its checks.
 const SETTLED_MAX: Duration = Duration::from_secs(3);
@@ -63,18 +64,20 @@ pub struct GroupHome {
     group: Group,
     hub: Arc<WatchHub>,
     space: Space,
+    /// `None` in a simulation, which must not depend on its host.
+    guard: Option<Arc<MemoryGuard>>,
 }
 
 impl GroupHome {
     /// Reads from the hub of the machine that the group drives.
     #[must_use]
     pub fn new(id: GroupId, group: Group, hub: Arc<WatchHub>) -> Self {
-        Self { id, group, hub, space: Space::default() }
+        Self { id, group, hub, space: Space::default(), guard: None }
     }
 
-    /// Makes the home reject transactions that enlarge the state while disk space is low.
-    pub(crate) fn within(self, space: Space) -> Self {
-        Self { space, ..self }
+    /// Makes the home reject transactions that enlarge the state while disk space or memory is low.
+    pub(crate) fn within(self, space: Space, guard: Arc<MemoryGuard>) -> Self {
+        Self { space, guard: Some(guard), ..self }
     }
 
     fn unavailable(&self, error: &dyn std::fmt::Display) -> HomeError {
@@ -91,10 +94,12 @@ impl GroupHome {
     }
 
     async fn propose(&self, txn: Txn) -> Result<Outcome, HomeError> {
-        if !self.has_room() && txn.grows(&self.hub.view()) {
+        if self.space.room() != SpaceLevel::Ample && txn.grows(&self.hub.view()) {
             let free = self.space.bytes().map_or(0, |(free, _)| free >> 20);
             return Err(self.full(format!("the disk of its log has {free} MiB left, less than the reserve")));
         }
+        let admitted = self.guard.as_ref().map(|guard| guard.admit(&txn)).transpose();
+        let _claims = admitted.map_err(|no_room| self.full(no_room.to_string()))?;
         let unknown = |why: String| HomeError::Unknown { group: self.id.clone(), why: self.named(&why) };
         match self.group.propose(txn.encode()).await {
             Ok(proposed) => Outcome::decode(&proposed.outcome).map_err(|error| unknown(error.to_string())),
@@ -169,7 +174,11 @@ impl Home for GroupHome {
     }
 
     fn has_room(&self) -> bool {
-        self.space.room() == SpaceLevel::Ample
+        self.space.room() == SpaceLevel::Ample && self.guard.as_ref().is_none_or(|guard| guard.has_room())
+    }
+
+    fn memory(&self) -> Memory {
+        self.guard.as_ref().map(|guard| guard.memory()).unwrap_or_default()
     }
 
     fn hub(&self) -> &Arc<WatchHub> {

@@ -12,6 +12,7 @@ use crate::keys::authority::RegionAuthority;
 use crate::keys::credentials::{Credentials, CredentialsState};
 use crate::keys::pki::read_file;
 use crate::keys::{api_certificate, key_files};
+use crate::process::memory::limit::Limit;
 use crate::replica::encrypted_disk::EncryptedDisk;
 
 /// Validates the files that the configuration names. Returns the text to print, with any warnings.
@@ -42,5 +43,6 @@ pub(crate) fn check(config: &Config) -> Result<String, RunError> {
         .map(|doubt| format!("warning: {}: {doubt}\n", config.api.tokens.display()));
     let warnings: String = warning.into_iter().chain(doubts).collect();
     let (path, name) = (config.path.display(), &config.own().name);
-    Ok(format!("{warnings}{path} is valid: {name} of region {} at {}", config.region, config.api.url))
+    let (region, url, limit) = (&config.region, &config.api.url, Limit::find(config.memory_bytes));
+    Ok(format!("{warnings}{path} is valid: {name} of region {region} at {url}, with a memory limit of {limit}"))
 }

@@ -1,0 +1,161 @@
+//! Measures the daemon's memory, so that it rejects growth before the system ends it.
+//!
+//! ```text
+//! use < 40 % of the limit   Ample
+//! use ≥ 40 %                Low, until it is below 35 %: the state may grow by a reserve of 10 %
+//! use ≥ 75 %                Exhausted, until it is below 70 %: the state may not grow
+//! ```
+//! The state thus ends at half of the limit. The other half is for a snapshot from the leader, which is loaded beside
+//! the old state, and for requests. If other processes leave less than the limit, what they leave takes its place.
+//!
+//! The use is the anonymous memory that is resident or swapped, also under a resource limit: the allocator reuses its
+//! mappings and never unmaps them, so their size only tells the highest use so far.
+
+pub(crate) mod limit;
+
+use std::fs;
+use std::hint::black_box;
+
+use hanse_store::home::{Memory, MemoryLevel};
+use tokio::sync::watch;
+
+use self::limit::{Cgroup, Limit, field};
+
+const LOW_PERCENT: u64 = 40;
+const EXHAUSTED_PERCENT: u64 = 75;
+/// A level ends this far below its start.
+const HYSTERESIS_PERCENT: u64 = 5;
+const RESERVE_PERCENT: u64 = 10;
+
+/// One measurement.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Reading {
+    used: u64,
+    level: MemoryLevel,
+    /// The bytes by which the state may grow from the start of a shortage; `None` while memory is ample.
+    pub(crate) reserve: Option<u64>,
+}
+
+impl Reading {
+    /// The reading that follows this one, when the daemon uses `used` bytes and could have `capacity`.
+    fn next(self, used: u64, capacity: u64) -> Self {
+        let reaches = |level: MemoryLevel, percent: u64| {
+            used >= capacity / 100 * if self.level >= level { percent - HYSTERESIS_PERCENT } else { percent }
+        };
+        let (level, reserve) = if reaches(MemoryLevel::Exhausted, EXHAUSTED_PERCENT) {
+            (MemoryLevel::Exhausted, Some(0))
+        } else if reaches(MemoryLevel::Low, LOW_PERCENT) {
+            (MemoryLevel::Low, Some(capacity / 100 * RESERVE_PERCENT))
+        } else {
+            (MemoryLevel::Ample, None)
+        };
+        Self { used, level, reserve: if level == self.level { self.reserve } else { reserve } }
+    }
+}
+
+/// The limit of this process, and the last measurement.
+#[derive(Debug)]
+pub(crate) struct Gauge {
+    limit: Limit,
+    cgroups: Vec<Cgroup>,
+    reading: watch::Sender<Reading>,
+}
+
+impl Gauge {
+    /// Finds and logs the limit, and measures once.
+    pub(crate) fn new(configured: Option<u64>) -> Self {
+        let limit = Limit::find(configured);
+        tracing::info!("the memory limit is {limit}");
+        let gauge = Self { limit, cgroups: Cgroup::of_process(), reading: watch::Sender::new(Reading::default()) };
+        gauge.measure();
+        gauge
+    }
+
+    /// The limit, and the use and level at the last measurement.
+    pub(crate) fn memory(&self) -> Memory {
+        let Reading { used, level, .. } = self.reading();
+        Memory { limit: Some(self.limit.bytes), used, level }
+    }
+
+    /// The last measurement.
+    pub(crate) fn reading(&self) -> Reading {
+        *self.reading.borrow()
+    }
+
+    /// Wakes at each change of the level, and at each [`Gauge::poll`].
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Reading> {
+        self.reading.subscribe()
+    }
+
+    /// Measures now. Takes some tens of microseconds and touches no disk.
+    pub(crate) fn measure(&self) {
+        let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
+        let status = read("/proc/self/status");
+        let Some(resident) = field(&status, "RssAnon").or_else(|| field(&status, "VmRSS")) else { return };
+        let used = resident + field(&status, "VmSwap").unwrap_or(0);
+        let free = self.cgroups.iter().filter_map(Cgroup::free).chain(field(&read("/proc/meminfo"), "MemAvailable"));
+        let capacity = free.map(|free| used + free).fold(self.limit.bytes, u64::min);
+        let mut changed = None;
+        self.reading.send_if_modified(|reading| {
+            let next = reading.next(used, capacity);
+            changed = (next.level != reading.level).then_some(next.level);
+            *reading = next;
+            changed.is_some()
+        });
+        match changed {
+            Some(MemoryLevel::Ample) => tracing::warn!(used, capacity, "memory is ample again"),
+            Some(MemoryLevel::Low) => {
+                tracing::warn!(used, capacity, "memory is low: workspaces that grow much are refused")
+            }
+            Some(MemoryLevel::Exhausted) => {
+                tracing::error!(used, capacity, "memory is exhausted: all growth is refused")
+            }
+            None => {}
+        }
+    }
+
+    /// The periodic measurement. It first makes the allocator return the memory that has been free for a second.
+    pub(crate) fn poll(&self) {
+        // mimalloc purges only when it gives up a page, which an idle daemon never does. A block of this size has a
+        // page of its own, and each one purges a quarter of the arenas.
+        for _ in 0..4 {
+            drop(black_box(Vec::<u8>::with_capacity(1 << 20)));
+        }
+        self.measure();
+        self.reading.send_modify(|_| {});
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hanse_store::home::MemoryLevel::{Ample, Exhausted, Low};
+
+    use super::{Gauge, Reading};
+
+    #[test]
+    fn a_level_ends_below_its_start() {
+        let mut reading = Reading::default();
+        for (used, level, reserve) in [
+            (399, Ample, None),
+            (400, Low, Some(100)),
+            (350, Low, Some(100)),
+            (749, Low, Some(100)),
+            (750, Exhausted, Some(0)),
+            (700, Exhausted, Some(0)),
+            (699, Low, Some(100)),
+            (349, Ample, None),
+            (900, Exhausted, Some(0)),
+            (10, Ample, None),
+        ] {
+            reading = reading.next(used, 1000);
+            assert_eq!(reading, Reading { used, level, reserve });
+        }
+    }
+
+    #[test]
+    fn the_process_is_measured_against_its_limit() {
+        let memory = Gauge::new(Some(4096)).memory();
+        assert_eq!((memory.limit, memory.level), (Some(4096), Exhausted));
+        assert!(memory.used > 4096);
+    }
+}
