@@ -29,6 +29,8 @@ use crate::state::State;
 pub const RING_EVENTS_MAX: usize = 64;
 /// The number of window events that a lagging subscriber scans before it yields.
 pub const SCAN_EVENTS_MAX: usize = 1024;
+/// A batch ends with the event that brings its objects to this size. It bounds what a watcher that does not read holds.
+const BATCH_BYTES: usize = 256 << 10;
 
 /// The newest state of a replica. Cheap to clone: all clones share it.
 #[derive(Debug, Clone)]
@@ -317,8 +319,16 @@ impl Subscription {
         // A watcher that keeps up has missed only the last few.
         let new = ring.events.iter().rev().take_while(|event| event.revision > self.position).count();
         let new = ring.events.range(ring.events.len() - new..);
-        let events: Vec<_> = new.filter(|event| self.scope.contains(&event.key)).cloned().collect();
-        let last = ring.events.back().map_or(tip, |event| event.revision.max(tip));
+        let mut last = ring.events.back().map_or(tip, |event| event.revision.max(tip));
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for event in new.filter(|event| self.scope.contains(&event.key)) {
+            events.push(Arc::clone(event));
+            bytes += event.object.size();
+            if bytes >= BATCH_BYTES {
+                last = event.revision;
+                break;
+            }
+        }
         drop(ring);
         self.position = self.position.max(last);
         Ok((!events.is_empty()).then_some(Batch { events, up_to: self.position }))
@@ -327,12 +337,16 @@ impl Subscription {
     /// Reads the window instead of the ring.
     fn scan(&mut self) -> Result<Option<Batch>, Compacted> {
         let view = self.hub.view();
-        let mut events = Vec::new();
+        let (mut events, mut bytes) = (Vec::new(), 0);
         let mut unread = view.history.covering(&self.scope, self.position)?;
         for event in unread.by_ref().take(SCAN_EVENTS_MAX) {
             self.position = event.revision;
             if self.scope.contains(&event.key) {
                 events.push(Arc::clone(event));
+                bytes += event.object.size();
+            }
+            if bytes >= BATCH_BYTES {
+                break;
             }
         }
         if unread.next().is_none() {
