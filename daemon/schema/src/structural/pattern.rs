@@ -1,6 +1,11 @@
 //! Patterns of schemas: regular expressions in Go's syntax, which [`hanse_cel::re2`] translates, and their limits.
+//!
+//! A compiled program can be thousands of times larger than its source. So the programs of all patterns live in one
+//! cache of limited size, and a pattern whose program was evicted compiles it again.
 
+use std::collections::VecDeque;
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use hanse_cel::re2::{self, SyntaxError};
 use regex::{Regex, RegexBuilder};
@@ -9,8 +14,33 @@ use regex::{Regex, RegexBuilder};
 #[derive(Clone)]
 pub struct Pattern {
     source: Box<str>,
-    regex: Regex,
+    /// The source in the syntax of the `regex` crate.
+    translated: Box<str>,
+    program: Arc<Mutex<Weak<Regex>>>,
     weight: usize,
+}
+
+/// The programs of the process, oldest first, with their estimated sizes.
+struct Programs {
+    kept: VecDeque<(Arc<Regex>, usize)>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+static PROGRAMS: Mutex<Programs> = Mutex::new(Programs { kept: VecDeque::new(), bytes: 0, bytes_max: 256 << 20 });
+
+/// Lowers the capacity of the cache of compiled patterns to `bytes`.
+pub fn limit_programs(bytes: usize) {
+    let mut programs = PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner);
+    programs.bytes_max = programs.bytes_max.min(bytes);
+}
+
+fn build(translated: &str) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(translated)
+        .size_limit(PROGRAM_BYTES_MAX)
+        .dfa_size_limit(CACHE_BYTES_MAX)
+        .nest_limit(NESTING_MAX)
+        .build()
 }
 
 impl Pattern {
@@ -27,17 +57,32 @@ impl Pattern {
         if translated.weight > WEIGHT_MAX {
             return Err(too_large());
         }
-        let regex = RegexBuilder::new(&translated.text)
-            .size_limit(PROGRAM_BYTES_MAX)
-            .dfa_size_limit(CACHE_BYTES_MAX)
-            .nest_limit(NESTING_MAX)
-            .build();
-        let regex = regex.map_err(|error| match error {
+        build(&translated.text).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => too_large(),
             // The translator does not check the names of Unicode classes.
             _ => SyntaxError::new("invalid character class range", source).to_string(),
         })?;
-        Ok(Self { source: source.into(), regex, weight: translated.weight })
+        let weight = translated.weight;
+        Ok(Self { source: source.into(), translated: translated.text.into(), program: Arc::default(), weight })
+    }
+
+    /// The program, from the cache or compiled now. The text has compiled before, so it is never `None`.
+    fn program(&self) -> Option<Arc<Regex>> {
+        let mut known = self.program.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(program) = known.upgrade() {
+            return Some(program);
+        }
+        let program = Arc::new(build(&self.translated).ok()?);
+        *known = Arc::downgrade(&program);
+        let bytes = PROGRAM_BASE_BYTES + self.weight * BYTES_PER_WEIGHT;
+        let mut programs = PROGRAMS.lock().unwrap_or_else(PoisonError::into_inner);
+        while programs.bytes + bytes > programs.bytes_max {
+            let Some((_, freed)) = programs.kept.pop_front() else { break };
+            programs.bytes -= freed;
+        }
+        programs.bytes += bytes;
+        programs.kept.push_back((Arc::clone(&program), bytes));
+        Some(program)
     }
 
     /// The pattern as the schema gives it.
@@ -49,7 +94,7 @@ impl Pattern {
     /// Whether it matches anywhere in the text.
     #[must_use]
     pub fn matches(&self, text: &str) -> bool {
-        self.regex.is_match(text)
+        self.program().is_some_and(|program| program.is_match(text))
     }
 
     /// How large the compiled form is, in units of one character of the pattern.
@@ -72,6 +117,9 @@ const DEPTH_MAX: usize = 199;
 const PROGRAM_BYTES_MAX: usize = 10 << 20;
 const CACHE_BYTES_MAX: usize = 1 << 20;
 const NESTING_MAX: u32 = 250;
+/// A program that has run takes about this much, plus [`BYTES_PER_WEIGHT`] for each unit of its weight.
+const PROGRAM_BASE_BYTES: usize = 16 << 10;
+const BYTES_PER_WEIGHT: usize = 160;
 
 #[cfg(test)]
 mod tests {
@@ -84,6 +132,14 @@ mod tests {
         assert!(Pattern::compile(&nested(200)).unwrap_err().contains("expression nests too deeply"));
         let unknown = Pattern::compile(r"\p{Foo}").unwrap_err();
         assert_eq!(unknown, r"error parsing regexp: invalid character class range: `\p{Foo}`");
+    }
+
+    #[test]
+    fn a_pattern_matches_after_its_program_was_evicted() {
+        let pattern = Pattern::compile("^a+$").unwrap();
+        assert!(pattern.matches("aa"));
+        *pattern.program.lock().unwrap() = std::sync::Weak::new();
+        assert!(pattern.matches("aa") && !pattern.matches("ab"));
     }
 
     #[test]
