@@ -8,6 +8,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use hanse_api_http::cache::Cache;
+use hanse_api_http::memory::tree_bytes;
 use hanse_api_publication::copy::Origin;
 
 /// Compiled configurations of one kind, by key and revision. A compiled configuration takes about as much memory as its
@@ -46,7 +47,7 @@ impl<T> CompiledCache<T> {
         }
         let compiled = Arc::new(compile(key, object));
         let cache = if object.bytes().len() <= SMALL_BYTES { &self.small } else { &self.large };
-        cache.put(place, Arc::clone(&compiled));
+        cache.put_weighted(place, Arc::clone(&compiled), tree_bytes(&object.text()));
         compiled
     }
 }

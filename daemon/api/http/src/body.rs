@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::chunk::{Chunk, written};
 use crate::limits::BODY_CHUNK_BYTES;
+use crate::memory::Charge;
 
 /// An HTTP response.
 pub type Response = http::Response<Body>;
@@ -28,10 +29,12 @@ pub struct Body(Inner);
 
 enum Inner {
     Whole(Bytes),
-    Chunks { chunks: VecDeque<Chunk>, left: u64 },
-    Stream(Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>),
+    Chunks { chunks: VecDeque<Chunk>, left: u64, charge: Option<Charge> },
+    Stream(Source),
     Upgrade(Takeover),
 }
+
+type Source = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
 
 /// A connection after `101 Switching Protocols`.
 pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -59,7 +62,7 @@ impl Body {
     #[must_use]
     pub fn chunks(chunks: Vec<Chunk>) -> Self {
         let left = chunks.iter().map(|chunk| chunk.len() as u64).sum();
-        Self(Inner::Chunks { chunks: chunks.into(), left })
+        Self(Inner::Chunks { chunks: chunks.into(), left, charge: None })
     }
 
     /// A streaming body. An error of the stream aborts the body.
@@ -139,6 +142,30 @@ impl Body {
         }
     }
 
+    /// Wraps a stream. Any other body stays as it is.
+    pub(crate) fn map_stream<S>(self, wrap: impl FnOnce(Source) -> S) -> Self
+    where
+        S: Stream<Item = Result<Bytes, BodyError>> + Send + 'static,
+    {
+        match self.0 {
+            Inner::Stream(stream) => Self::stream(wrap(stream)),
+            _ => self,
+        }
+    }
+
+    /// Keeps the charge until the last byte of a non-streaming body has been sent. The HTTP library drops a body as soon
+    /// as it has queued the last frame, so the frames keep it too.
+    pub(crate) fn charged(self, charge: Charge) -> Self {
+        match self.0 {
+            Inner::Whole(bytes) => {
+                charge.settle(bytes.len());
+                Self::whole(charge.attached_to(bytes))
+            }
+            Inner::Chunks { chunks, left, .. } => Self(Inner::Chunks { chunks, left, charge: Some(charge) }),
+            _ => self,
+        }
+    }
+
     /// The segments of a non-streaming body.
     pub(crate) fn into_chunks(self) -> Result<Vec<Chunk>, Self> {
         match self.0 {
@@ -164,7 +191,7 @@ impl fmt::Debug for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
             Inner::Whole(bytes) => write!(f, "Body(whole, {} bytes)", bytes.len()),
-            Inner::Chunks { chunks, left } => write!(f, "Body({} pieces, {left} bytes)", chunks.len()),
+            Inner::Chunks { chunks, left, .. } => write!(f, "Body({} pieces, {left} bytes)", chunks.len()),
             Inner::Stream(_) | Inner::Upgrade(_) => f.write_str("Body(stream)"),
         }
     }
@@ -182,9 +209,12 @@ impl http_body::Body for Body {
             Inner::Upgrade(_) => Poll::Ready(None),
             Inner::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
             Inner::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Inner::Chunks { chunks, left } => Poll::Ready(next_chunk(chunks).map(|chunk| {
+            Inner::Chunks { chunks, left, charge } => Poll::Ready(next_chunk(chunks).map(|chunk| {
                 *left = left.saturating_sub(chunk.len() as u64);
-                Ok(Frame::data(chunk))
+                Ok(Frame::data(match charge {
+                    Some(charge) => charge.clone().attached_to(chunk),
+                    None => chunk,
+                }))
             })),
             Inner::Stream(stream) => {
                 stream.as_mut().poll_next(context).map(|item| item.map(|item| item.map(Frame::data)))

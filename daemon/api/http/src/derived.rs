@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::cache::Cache;
 use crate::chunk::{Chunk, ChunkAddress};
+use crate::memory::Part;
 
 const RUN_BYTES: usize = 64 << 10;
 /// Values computed from a larger source are not cached.
@@ -17,9 +18,10 @@ type DerivedEntry<V> = (V, Arc<[Chunk]>);
 pub struct DerivedCache<F, V>(Cache<(F, Vec<ChunkAddress>), DerivedEntry<V>>);
 
 impl<F: Hash + Eq + Clone, V: Clone> DerivedCache<F, V> {
-    /// Creates a cache that holds at most this many bytes of sources, plus their values.
+    /// Creates a cache that holds at most this many bytes of sources, plus their values. It holds fewer in a process
+    /// with little memory.
     pub fn new(bytes: usize) -> Self {
-        Self(Cache::new(bytes / SOURCE_BYTES_MAX / 2))
+        Self(Cache::new(bytes.min(Part::Buffer.bytes()) / SOURCE_BYTES_MAX / 2))
     }
 
     /// Returns the cached value, or computes it. `compute` must depend only on `form` and `source`.

@@ -45,7 +45,7 @@ pub fn indented(json: &Bytes) -> Bytes {
 const DEPTH_MAX: usize = 127;
 
 /// The length of the JSON string at the start of the text, quotes included.
-fn string_length(text: &[u8]) -> usize {
+pub(crate) fn string_length(text: &[u8]) -> usize {
     let mut at = 1;
     while let Some(found) = text.get(at..).and_then(|rest| memchr::memchr2(b'"', b'\\', rest)) {
         if text[at + found] == b'"' {

@@ -4,8 +4,9 @@
 //! `metav1.Status` with Kubernetes' wording. A response shares the stored bytes of objects, and copies them only into
 //! the chunk that is being sent.
 //!
-//! The crate also holds three modules that the other API crates share. [`limits`] has the server's limits. [`cache`] is
-//! a bounded cache. [`federation`] is the port to other regions, with the encoding of forwarded requests.
+//! The crate also holds four modules that the other API crates share. [`limits`] has the server's limits. [`cache`] is
+//! a bounded cache. [`memory`] bounds what is not stored data. [`federation`] is the port to other regions, with the
+//! encoding of forwarded requests.
 //!
 //! It must not know the meaning of any object, nor authentication, authorization or routing.
 //!
@@ -33,3 +34,4 @@ pub mod yaml;
 pub mod cache;
 pub mod federation;
 pub mod limits;
+pub mod memory;

@@ -60,6 +60,13 @@ impl ConnectionLimits {
         let reserved = default.reserved.min(places.div_ceil(8));
         Self { max: default.max.min(places - reserved), reserved, ..default }
     }
+
+    /// These limits, lowered to one connection for each 512 KiB of a memory limit.
+    #[must_use]
+    pub fn within_memory(self, limit: Option<u64>) -> Self {
+        let places = limit.and_then(|limit| usize::try_from(limit >> 19).ok()).unwrap_or(usize::MAX).max(64);
+        Self { max: self.max.min(places), reserved: self.reserved.min(places / 8), ..self }
+    }
 }
 
 impl Default for ConnectionLimits {
@@ -90,6 +97,8 @@ pub const HEADER_BYTES_MAX: u32 = 128 * 1024;
 pub const HEADERS_MAX: usize = 2_048;
 /// The send buffer of one HTTP/2 stream. A client that does not read is sent no more.
 pub const STREAM_BUFFER_BYTES_MAX: usize = 64 * 1024;
+/// The receive window of an HTTP/2 connection, at least and at most. Between them it follows the memory limit.
+pub const RECEIVE_WINDOW_BYTES: (u32, u32) = (128 * 1024, 1024 * 1024);
 /// The body of a request. Above it: 413.
 pub const REQUEST_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// Maximum bytes drained from an oversized body, so that its sender gets to read the 413. Above it: as for the next

@@ -5,6 +5,7 @@ use futures_util::TryStreamExt;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 
 use crate::limits::{REQUEST_BYTES_MAX, REQUEST_TIMEOUT, TOO_LARGE_BYTES_MAX, UNREAD_BYTES_MAX, UNREAD_TIMEOUT};
+use crate::memory;
 use crate::status::ApiError;
 
 /// The body of a request, not yet read.
@@ -28,12 +29,17 @@ impl RequestBody {
     /// Reads the whole body, and keeps it for a request that is routed again.
     ///
     /// # Errors
-    /// 413 above [`REQUEST_BYTES_MAX`], 400 if the transfer fails.
+    /// 413 above [`REQUEST_BYTES_MAX`], 400 if the transfer fails; those of [`memory::reserve`].
     pub async fn read(&mut self) -> Result<Bytes, ApiError> {
         let too_large = || ApiError::TooLarge(format!("limit is {REQUEST_BYTES_MAX}"));
         if self.announced() > REQUEST_BYTES_MAX as u64 {
             return Err(too_large());
         }
+        let most = match self {
+            Self::Whole(bytes) => Some(bytes.len() as u64),
+            Self::Incoming(incoming) => http_body::Body::size_hint(&*incoming).upper(),
+        };
+        memory::reserve_received(most.and_then(|most| usize::try_from(most).ok()).unwrap_or(REQUEST_BYTES_MAX))?;
         let incoming = match self {
             Self::Whole(bytes) => return Ok(bytes.clone()),
             Self::Incoming(incoming) => incoming,

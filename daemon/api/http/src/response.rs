@@ -11,6 +11,7 @@ use crate::compress;
 use crate::headers::ROW_VERSION;
 use crate::indent::indented;
 use crate::limits::WARNING_BYTES_MAX;
+use crate::memory::{self, Charge};
 use crate::negotiate::{self, Format};
 use crate::status::ApiError;
 use crate::yaml;
@@ -66,12 +67,22 @@ pub fn finish(response: &mut Response) {
 }
 
 /// Compresses a large response if the client accepts gzip. Runs on a blocking thread, so that it delays no other
-/// request.
+/// request. A response for whose copy there is no memory is sent as it is.
 pub async fn compressed(accept_encoding: Option<HeaderValue>, response: Response) -> Response {
     if !compress::worthwhile(accept_encoding.as_ref().map(HeaderValue::as_bytes), &response) {
         return response;
     }
-    let work = move || compress::compressed(accept_encoding.as_ref().map(HeaderValue::as_bytes), response);
+    let charge = response.extensions().get::<Charge>().cloned();
+    if charge.as_ref().is_some_and(|charge| charge.take(memory::length(response.body())).is_err()) {
+        return response;
+    }
+    let work = move || {
+        let response = compress::compressed(accept_encoding.as_ref().map(HeaderValue::as_bytes), response);
+        if let Some(charge) = charge {
+            charge.settle(memory::length(response.body()));
+        }
+        response
+    };
     let done = tokio::task::spawn_blocking(work).await;
     done.unwrap_or_else(|_| failure(&ApiError::Internal("an answer could not be compressed".to_owned()), None, false))
 }

@@ -5,6 +5,7 @@
 //! copy.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use hanse_base::id::{ClusterId, Revision};
@@ -31,6 +32,7 @@ use crate::openapi::CustomKind;
 use crate::stored_object::parsed;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::limits::{CATALOGUES_CACHED, CRDS_CACHED};
+use hanse_api_http::memory::{Part, tree_bytes};
 use hanse_api_http::status::{ApiError, Subject, qualified};
 
 /// The storage resource name of CustomResourceDefinitions.
@@ -91,6 +93,9 @@ impl CompiledCrd {
 
 type ContentDigest = [u8; 32];
 
+/// The memory of one custom kind in a catalogue, with its discovery documents.
+const CATALOGUE_KIND_BYTES: usize = 1_024;
+
 /// The caches of CRDs, bindings and catalogues for all logical clusters.
 pub struct CrdCache {
     /// By the CRD's key and revision.
@@ -104,6 +109,8 @@ pub struct CrdCache {
     bindings: Cache<ClusterId, (Revision, Arc<[Binding]>)>,
     /// Lets bindings of one export share their list of resources.
     resources: Cache<Arc<[String]>, Arc<[String]>>,
+    /// The estimated bytes of the CRDs and catalogues that were built since the caches were last emptied.
+    built_bytes: AtomicUsize,
     /// Serializes the writers of CRDs, exports and bindings in each logical cluster.
     pub writers: ClusterLocks,
 }
@@ -118,6 +125,7 @@ impl Default for CrdCache {
             built_in: Catalogue::built_in(),
             bindings: Cache::new(CRDS_CACHED),
             resources: Cache::new(CATALOGUES_CACHED),
+            built_bytes: AtomicUsize::new(0),
             writers: ClusterLocks::default(),
         }
     }
@@ -254,6 +262,7 @@ impl CrdCache {
             }
         }
         let catalogue = Arc::new(only.map_or_else(|| Catalogue::new(&kinds), |only| Catalogue::of_some(only, &kinds)));
+        self.make_room(kinds.len() * CATALOGUE_KIND_BYTES);
         self.catalogues.put(digest, Arc::clone(&catalogue));
         catalogue
     }
@@ -267,6 +276,17 @@ impl CrdCache {
     /// The group and accepted names of the CRD at a key.
     pub fn holder(&self, state: &State, key: &Key) -> Option<Arc<Value>> {
         Some(self.known(key, state.get(key)?).holder)
+    }
+
+    /// Counts a new CRD or catalogue, and empties the caches when they exceed their part of the memory. They are emptied
+    /// together, because their entries share the compiled kinds.
+    fn make_room(&self, bytes: usize) {
+        if self.built_bytes.fetch_add(bytes, Ordering::Relaxed) > Part::Definitions.bytes() {
+            self.built_bytes.store(bytes, Ordering::Relaxed);
+            self.known.clear();
+            self.catalogues.clear();
+            self.latest.clear();
+        }
     }
 
     fn known(&self, key: &Key, object: &Object) -> CrdEntry {
@@ -317,6 +337,7 @@ impl CrdCache {
             return Some(compiled);
         }
         drop(by_content);
+        self.make_room(tree_bytes(spec.get().as_bytes()));
         let mut spec = parsed(spec.get().as_bytes()).ok().filter(Value::is_object)?;
         if names.is_object() {
             spec["names"] = names;

@@ -23,6 +23,7 @@ use crate::document::{self, Document};
 use document_cache::DocumentCache;
 use group_version::GroupVersion;
 use hanse_api_http::body::{Body, Response};
+use hanse_api_http::memory::Part;
 use hanse_api_http::negotiate;
 use hanse_api_http::status::ApiError;
 use hanse_schema::kind::Kind;
@@ -182,7 +183,7 @@ impl OpenApi {
 
 /// The cache of documents with custom kinds, keyed by hash. Equal hashes mean equal documents.
 static DOCUMENT_CACHE: LazyLock<DocumentCache<(String, Encoding)>> =
-    LazyLock::new(|| DocumentCache::new(DOCUMENT_CACHE_BYTES_MAX));
+    LazyLock::new(|| DocumentCache::new(DOCUMENT_CACHE_BYTES_MAX.min(Part::Buffer.bytes())));
 /// The capacity of that cache. Evicted documents are rebuilt on demand.
 const DOCUMENT_CACHE_BYTES_MAX: usize = 64 << 20;
 

@@ -24,6 +24,7 @@ use hanse_api_http::chunk::Chunk;
 use hanse_api_http::derived::{DerivedCache, runs};
 use hanse_api_http::federation::Federation;
 use hanse_api_http::limits::BODY_CHUNK_BYTES;
+use hanse_api_http::memory;
 use hanse_api_http::negotiate::{Format, MetaVersion, Shape};
 use hanse_api_http::status::ApiError;
 
@@ -99,6 +100,11 @@ pub type ShapedAs = (String, Shape, bool);
 
 /// Minimum length of a list whose encoding is cached. Shorter lists would evict the runs of long ones.
 const KEPT_ITEMS_MIN: usize = 100;
+
+/// Counts a rendered part of a list against the request's memory.
+fn reserved(rendered: Bytes) -> Result<Bytes, ApiError> {
+    memory::reserve(rendered.len()).map(|()| rendered)
+}
 
 impl Shaper {
     /// A shaper for objects of a kind as they are stored. `include` matters for tables only.
@@ -199,9 +205,11 @@ impl Shaper {
         for object in stored {
             match self.shape {
                 Shape::Whole if chunks.shared => chunks.whole(object, repeated.as_deref()),
-                Shape::Whole => chunks.whole(self.whole(&object.bytes())?.into(), repeated.as_deref()),
-                Shape::PartialMetadataList(version) => chunks.whole(partial(version, &object.bytes())?.into(), None),
-                Shape::Table(version) => chunks.whole(self.row(version, &object.bytes())?.into(), None),
+                Shape::Whole => chunks.whole(reserved(self.whole(&object.bytes())?)?.into(), repeated.as_deref()),
+                Shape::PartialMetadataList(version) => {
+                    chunks.whole(reserved(partial(version, &object.bytes())?)?.into(), None);
+                }
+                Shape::Table(version) => chunks.whole(reserved(self.row(version, &object.bytes())?)?.into(), None),
                 // Rejected above.
                 Shape::PartialMetadata(_) => {}
             }
@@ -224,13 +232,13 @@ impl Shaper {
         };
         let encode = |run: &[Chunk]| -> Result<Bytes, ApiError> {
             let shown = run.iter().map(|object| self.whole(&object.bytes())).collect::<Result<Vec<_>, _>>()?;
-            Ok(encoder.items(&shown)?.into_boxed_slice().into())
+            reserved(encoder.items(&shown)?.into_boxed_slice().into())
         };
         let chunks = match self.form() {
             Some(form) if stored.len() >= KEPT_ITEMS_MIN => {
                 runs(stored).map(|run| KEPT.get(form.clone(), run, || encode(run))).collect::<Result<_, _>>()?
             }
-            _ => vec![encode(stored)?],
+            _ => runs(stored).map(encode).collect::<Result<Vec<_>, _>>()?,
         };
         let (head, end) = encoder.around(metadata.to_string().as_bytes(), chunks.iter().map(Bytes::len).sum())?;
         Ok([head.into()].into_iter().chain(chunks).chain([Bytes::from_static(end)]).map(Chunk::from).collect())

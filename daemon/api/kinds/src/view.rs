@@ -27,7 +27,11 @@ use crate::conversion_memo::ConversionMemo;
 use crate::crds::ServedKind;
 use crate::stored_object::parsed;
 use hanse_api_http::chunk::Chunk;
+use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
+
+/// A list is converted in batches whose trees of values take about this much memory.
+const BATCH_TREE_BYTES: usize = 8 << 20;
 
 /// Converts the objects of one kind for the reads and writes of one request.
 #[derive(Clone)]
@@ -136,19 +140,32 @@ impl View {
         self.restored(&stored).await
     }
 
-    /// The bytes that are served for many objects, with one conversion for all that need one.
+    /// The bytes that are served for many objects, with one conversion for each batch of those that need one.
     ///
     /// # Errors
-    /// As [`View::bytes`].
+    /// As [`View::bytes`] and [`memory::reserve`].
     pub async fn all(&self, objects: Vec<Arc<Object>>) -> Result<Vec<Chunk>, ApiError> {
         let others: Vec<usize> = (0..objects.len()).filter(|index| !self.passes(&objects[*index])).collect();
         let mut all: Vec<Chunk> = objects.into_iter().map(Chunk::from).collect();
-        if others.is_empty() {
-            return Ok(all);
-        }
-        let values = others.iter().map(|index| parsed(&all[*index].bytes())).collect::<Result<Vec<_>, _>>()?;
-        for (index, value) in others.into_iter().zip(self.converted(values).await?) {
-            all[index] = Bytes::from(value.to_string()).into();
+        let mut rest = others.as_slice();
+        while !rest.is_empty() {
+            let (mut count, mut bytes) = (0, 0);
+            while count < rest.len() && bytes < BATCH_TREE_BYTES {
+                bytes += memory::tree_bytes(&all[rest[count]].bytes());
+                count += 1;
+            }
+            let (batch, later) = rest.split_at(count);
+            rest = later;
+            let trees = memory::hold(|| bytes)?;
+            let values = batch.iter().map(|index| parsed(&all[*index].bytes())).collect::<Result<Vec<_>, _>>()?;
+            let mut written = 0;
+            for (index, value) in batch.iter().zip(self.converted(values).await?) {
+                let text = value.to_string();
+                written += text.capacity();
+                all[*index] = Bytes::from(text).into();
+            }
+            drop(trees);
+            memory::reserve(written)?;
         }
         Ok(all)
     }

@@ -47,6 +47,7 @@ use hanse_api_http::federation::envelope::all_headers;
 use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse};
 use hanse_api_http::headers::AUDIT_ID;
 use hanse_api_http::limits::{REQUEST_TIMEOUT, REQUESTS_RESERVED};
+use hanse_api_http::memory;
 use hanse_api_http::request::Probe;
 use hanse_api_http::request::{Request, RequestKind};
 use hanse_api_http::request_body::RequestBody;
@@ -104,6 +105,7 @@ impl Api {
         let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
         let region_keys = Arc::new(RegionKeys::default());
         let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
+        let fairness = Fairness::new(config.fairness).within(federation.local().memory().limit);
         let services = Services {
             policies: RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
             workspaces: config.workspaces,
@@ -135,7 +137,7 @@ impl Api {
             stopping,
             line_limit: LineLimit::default(),
             audit: OnceLock::new(),
-            fairness: Fairness::new(config.fairness),
+            fairness,
             pulse: Pulse::default(),
             daemon_metrics: OnceLock::new(),
             live: vec![Check::ping()],
@@ -220,7 +222,7 @@ impl Api {
         if head_only {
             return response.map(|_| Body::empty());
         }
-        response::compressed(accept_encoding, response).await
+        memory::charge_body(response::compressed(accept_encoding, response).await)
     }
 
     /// Counts and logs a completed request.
@@ -259,7 +261,7 @@ impl Api {
             response
         };
         let response = access_log::ID.scope(audit_id, work).await;
-        let (head, body) = response.into_parts();
+        let (head, body) = memory::charge_body(response).into_parts();
         ForwardedResponse { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
     }
 

@@ -8,9 +8,12 @@
 //!
 //! Concurrency limits bound the requests that wait for a disk, a webhook or another region. Most reads never wait, so
 //! no concurrency limit would slow a flood of them. The rate limit does, by charging their CPU time.
+//!
+//! Memory is shared by the same users and workspaces (`pools`). A request takes its part before it queues.
 
 mod class;
 mod flow;
+mod pools;
 mod shown;
 
 use std::num::NonZeroU16;
@@ -29,7 +32,9 @@ use tokio::time::Instant;
 pub(crate) use class::Class;
 use flow::{Flow, Flows};
 use hanse_api_http::body::Response;
+use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
+use pools::Pools;
 
 /// The limits for one workspace, and for one user in it, at one daemon: `[fairness]` in the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -66,6 +71,8 @@ pub(crate) struct Fairness {
     queue: Semaphore,
     waits: Histogram,
     refused: [Counter; 3],
+    /// `None` if the daemon knows no limit of its memory.
+    pools: Option<Pools>,
 }
 
 /// The reason for a 429.
@@ -85,7 +92,13 @@ impl Fairness {
             queue: Semaphore::new(QUEUED_MAX),
             waits: Histogram::of_durations(),
             refused: Default::default(),
+            pools: None,
         }
+    }
+
+    /// Also shares the parts of this memory limit that are for requests and watches.
+    pub(crate) fn within(self, memory_limit: Option<u64>) -> Self {
+        Self { pools: memory_limit.map(Pools::new), ..self }
     }
 
     /// Runs `work` once the request has its permits. A watch holds them until its stream starts.
@@ -102,6 +115,7 @@ impl Fairness {
             Arc::clone(&flow.watches).try_acquire_owned().ok().ok_or_else(|| self.refuse(Refusal::Watches))
         };
         let watches = if class.is_watch { Some((watch(&user)?, watch(&workspace)?)) } else { None };
+        let reserved = self.pools.as_ref().map(|pools| pools.admit(class, &user, &workspace)).transpose()?;
         let charge = |cost: Duration| {
             if is_contended {
                 workspace.charge(cost * 100 / u32::from(self.shares.workspace_cpu_percent.get()));
@@ -130,7 +144,10 @@ impl Fairness {
             began.into_iter().for_each(|began| charge(began.elapsed()));
             polled
         });
-        let response = metered.await?;
+        let mut response = memory::scope(reserved.clone(), metered).await?;
+        if let (Some(pools), Some(reserved)) = (&self.pools, reserved) {
+            response = pools.keep(class, (&user, &workspace), reserved, response);
+        }
         charge(Duration::from_nanos(http_body::Body::size_hint(response.body()).lower().saturating_mul(BYTE_COST_NS)));
         Ok(match watches {
             Some(watches) => {
@@ -145,6 +162,7 @@ impl Fairness {
         for (why, counter) in ["queue-full", "timed-out", "watches"].iter().zip(&self.refused) {
             out.sample(&REFUSED, &[why], counter.value());
         }
+        out.sample(&REFUSED, &["memory"], self.pools.as_ref().map_or(0, Pools::refusals));
     }
 
     /// The fast path: takes the permits if they are free and no request of the workspace waits. It cannot overtake,

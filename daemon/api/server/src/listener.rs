@@ -28,9 +28,10 @@ use crate::tcp::Tcp;
 use hanse_api_authn::certificate::KeyPossession;
 use hanse_api_http::limits::{
     ACCEPT_PAUSE, CLOSING_TIMEOUT, ConnectionLimits, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, HEADER_TIMEOUT, HEADERS_MAX,
-    KEEPALIVE, PING_INTERVAL, PING_TIMEOUT, PULSE_INTERVAL, SHUTDOWN_TIMEOUT, STREAM_BUFFER_BYTES_MAX,
-    STREAMS_PER_CONNECTION_MAX,
+    KEEPALIVE, PING_INTERVAL, PING_TIMEOUT, PULSE_INTERVAL, RECEIVE_WINDOW_BYTES, SHUTDOWN_TIMEOUT,
+    STREAM_BUFFER_BYTES_MAX, STREAMS_PER_CONNECTION_MAX,
 };
+use hanse_api_http::memory::Part;
 use hanse_api_http::request_body::RequestBody;
 
 /// Certificates or keys that cannot be used.
@@ -250,9 +251,12 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADERS_MAX)
         .max_buf_size(HEADER_BYTES_MAX as usize + 16 * 1024);
+    let (least, most) = RECEIVE_WINDOW_BYTES;
+    let window = u32::try_from(Part::Connection.bytes()).unwrap_or(most).clamp(least, most);
     builder
         .http2()
         .timer(TokioTimer::new())
+        .initial_connection_window_size(window)
         .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
         .max_header_list_size(HEADER_BYTES_MAX)
         .max_send_buf_size(STREAM_BUFFER_BYTES_MAX)

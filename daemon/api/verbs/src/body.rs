@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::call::Call;
 use hanse_api_admission::write_rules;
+use hanse_api_http::memory;
 use hanse_api_http::negotiate::{self, BodyType};
 use hanse_api_http::status::ApiError;
 use hanse_api_http::yaml;
@@ -33,12 +34,17 @@ pub(crate) fn sent(
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), ApiError> {
     let taken = if protobuf::speaks(kind) { BodyType::ALL } else { BodyType::TEXT };
-    Ok(match negotiate::body(call.header(http::header::CONTENT_TYPE), taken)? {
+    let encoding = negotiate::body(call.header(http::header::CONTENT_TYPE), taken)?;
+    let (object, warnings) = match encoding {
         BodyType::Json => decode(kind, body, validation).map(|decoded| (decoded.value, decoded.warnings))?,
         BodyType::Yaml => yaml::object(kind, body, validation).map(|decoded| (decoded.value, decoded.warnings))?,
         // Protobuf fields are numbered, so there are no unknown field names.
         BodyType::Protobuf => (protobuf::decode(kind, body)?, Vec::new()),
-    })
+    };
+    if !matches!(encoding, BodyType::Json) {
+        memory::reserve_decoded(body, &object)?;
+    }
+    Ok((object, warnings))
 }
 
 /// Checks the body's namespace against the path: the body may omit it, but not name another. As upstream, a

@@ -25,6 +25,7 @@ use crate::create::store_new;
 use crate::write::{Desired, Write, WriteResult};
 use hanse_api_admission::budget::Charge;
 use hanse_api_admission::write_rules;
+use hanse_api_http::memory;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::ApiError;
@@ -136,6 +137,7 @@ async fn attempt(
     compute: &mut (impl FnMut(&Value) -> Result<Desired, ApiError> + Send),
 ) -> Result<Option<Step>, ApiError> {
     call.expect_visible(key, current)?;
+    let _trees = memory::hold(|| memory::write_bytes(&current.text()))?;
     let old = call.view.value(current).await?;
     let mut desired = call.view.converting(|| compute(&old)).await?;
     metadata::drop_zero_version(&mut desired.object);

@@ -51,6 +51,7 @@ use hanse_schema::kind::Subresource;
 
 use crate::call::Call;
 use hanse_api_http::body::Response;
+use hanse_api_http::memory;
 use hanse_api_http::request::Verb;
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::ApiError;
@@ -60,6 +61,9 @@ use hanse_api_http::status::ApiError;
 /// # Errors
 /// The verb's error, or 405 if the verb is not served.
 pub async fn respond(call: &Call<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
+    if !call.path.verb.reads() {
+        memory::reserve_body(&body.read().await?)?;
+    }
     if call.subresource == Subresource::Scale {
         return Box::pin(scale::respond(call, body)).await;
     }

@@ -8,7 +8,6 @@ use hanse_base::id::Revision;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
-use http::StatusCode;
 
 use crate::call::Call;
 use crate::get;
@@ -16,6 +15,7 @@ use crate::response_format::ResponseFormat;
 use crate::selection::{Objects, Selection};
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::moving;
+use hanse_api_http::memory;
 use hanse_api_http::query::{ListOptions, RequestedRevision, RevisionMatch};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::table::ListHead;
@@ -49,7 +49,8 @@ async fn shown(
     head: &ListHead,
     objects: Vec<Arc<Object>>,
 ) -> Result<Response, ApiError> {
-    form.shaped(StatusCode::OK, Body::chunks(form.shaper.list(head, call.view.all(objects).await?)?))
+    memory::reserve_list(objects.len(), || objects.iter().map(|object| object.size()).sum())?;
+    form.list(Body::chunks(form.shaper.list(head, call.view.all(objects).await?)?))
 }
 
 /// Finds the objects of a page, with their keys.

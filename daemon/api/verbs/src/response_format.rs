@@ -11,6 +11,7 @@ use http::{HeaderValue, StatusCode};
 use hanse_api_context::Context;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::indent::indented;
+use hanse_api_http::memory;
 use hanse_api_http::negotiate::{self, AcceptedFormat, Encodings, Format};
 use hanse_api_http::response::{user_agent, whole};
 use hanse_api_http::status::ApiError;
@@ -70,6 +71,15 @@ impl ResponseFormat {
             Format::Json | Format::Yaml => json,
         };
         self.shaped(status, Body::whole(bytes))
+    }
+
+    /// Like [`ResponseFormat::shaped`] for a list, which may be too long to rewrite in memory.
+    pub(crate) fn list(&self, body: Body) -> Result<Response, ApiError> {
+        let body = match (self.accepted.format, self.pretty) {
+            (Format::Json, false) | (Format::Protobuf, _) => body,
+            (format, _) => memory::reserve_rewrite(body, format == Format::Yaml)?,
+        };
+        self.shaped(StatusCode::OK, body)
     }
 
     /// The response for the shaper's output. Protobuf is sent unchanged. JSON is indented or converted to YAML if

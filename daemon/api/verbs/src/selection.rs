@@ -13,6 +13,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use hanse_api_context::Context;
+use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Claim, Reach};
 use hanse_api_kinds::stored_object::parsed;
@@ -115,6 +116,7 @@ impl Selection {
             }
         });
         let others = objects.iter().filter(|(_, object)| !self.tells(view, object));
+        let _trees = memory::hold(|| others.clone().map(|(_, object)| memory::tree_bytes(&object.text())).sum())?;
         let others = others.map(|(_, object)| parsed(&object.bytes())).collect::<Result<Vec<_>, _>>()?;
         let mut seen = view.converted(others).await?.into_iter();
         objects.retain(|(_, object)| {

@@ -105,6 +105,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
         }
         Start::After(_) => Vec::new(),
     };
+    hanse_api_http::memory::reserve_list(initial.len(), || 0)?;
     let after = match start {
         Start::WithInitial { .. } => state.revision(),
         Start::After(revision) => revision,

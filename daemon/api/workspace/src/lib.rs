@@ -122,6 +122,7 @@ pub fn is_move(kind: &Kind, path: &ResourcePath) -> bool {
 /// Writes a Workspace.
 pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) -> Result<Response, ApiError> {
     let body = body.read().await?;
+    hanse_api_http::memory::reserve_body(&body)?;
     match call.path.verb {
         Verb::Create if is_question(call.path) => parent_admission::respond(call, &sender, &body).await,
         Verb::Create if call.path.subresource.is_some() => relocate::relocate(call, &sender, &body).await,

@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use hanse_api_http::memory::Part;
 use hanse_base::net::BoxFuture;
 use hanse_metrics::exposition::Exposition;
 use hanse_metrics::metric::Metric;
@@ -55,6 +56,11 @@ struct Backlog {
     dropped: u64,
 }
 
+/// The capacity of a queue in this process.
+fn bytes_max() -> usize {
+    QUEUE_BYTES_MAX.min(Part::Buffer.bytes())
+}
+
 impl Backlog {
     /// Removes the oldest events.
     fn remove(&mut self, count: usize) -> &mut Self {
@@ -70,7 +76,7 @@ impl Queue {
 
     pub(super) fn push(&self, line: Bytes) {
         let mut backlog = self.backlog();
-        if backlog.bytes + line.len() > QUEUE_BYTES_MAX {
+        if backlog.bytes + line.len() > bytes_max() {
             backlog.dropped += 1;
         } else {
             backlog.bytes += line.len();
@@ -79,7 +85,7 @@ impl Queue {
     }
 
     pub(super) fn is_half_full(&self) -> bool {
-        self.backlog().bytes > QUEUE_BYTES_MAX / 2
+        self.backlog().bytes > bytes_max() / 2
     }
 
     pub(super) async fn deliver(&self, mut stop: watch::Receiver<bool>) {

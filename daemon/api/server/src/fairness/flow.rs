@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use hanse_api_http::memory::Account;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -19,6 +20,10 @@ pub(super) struct Flow {
     pub(super) turn: tokio::sync::Mutex<()>,
     pub(super) concurrency: Semaphore,
     pub(super) watches: Arc<Semaphore>,
+    /// The memory of its requests and unread responses.
+    pub(super) request_memory: Account,
+    /// The memory of its watches.
+    pub(super) watch_memory: Account,
     /// A leaky bucket: the time at which the flow's CPU share will have covered its usage.
     paid_at: Mutex<Instant>,
 }
@@ -30,6 +35,8 @@ impl Flow {
             turn: tokio::sync::Mutex::default(),
             concurrency: Semaphore::new(concurrency.get().into()),
             watches: Arc::new(Semaphore::new(watches.get().into())),
+            request_memory: Account::default(),
+            watch_memory: Account::default(),
             paid_at: Mutex::new(Instant::now()),
         })
     }
@@ -73,7 +80,9 @@ impl Flows {
     pub(super) fn of(&self, class: &Class<'_>, shares: &Shares) -> (Arc<Flow>, Arc<Flow>, bool) {
         let (now, mut table) = (Instant::now(), locked(&self.0));
         if table.flows.len() >= table.sweep_at {
-            table.flows.retain(|_, flow| Arc::strong_count(flow) > 1 || *locked(&flow.paid_at) > now);
+            table.flows.retain(|_, flow| {
+                Arc::strong_count(flow) > 1 || flow.request_memory.bytes() > 0 || *locked(&flow.paid_at) > now
+            });
             table.sweep_at = 2 * table.flows.len() + IDLE_FLOWS;
         }
         let (hasher, is_forwarded) = (table.flows.hasher(), class.level == Level::Forwarded);

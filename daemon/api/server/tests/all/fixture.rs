@@ -28,7 +28,7 @@ use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
 use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_store::history::HistoryLimits;
-use hanse_store::home::{Home, HomeError};
+use hanse_store::home::{Home, HomeError, Memory};
 use hanse_store::memory::MemoryHome;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Refusal, Region as Described, Txn};
@@ -84,6 +84,7 @@ pub(crate) struct Gate {
     pub(crate) others_between: AtomicBool,
     /// Runs right after a submission, before its sender reads again.
     pub(crate) afterwards: Mutex<Option<Afterwards>>,
+    memory_limit: Option<u64>,
 }
 
 pub(crate) type Afterwards = Box<dyn Fn(&MemoryHome) + Send>;
@@ -126,6 +127,10 @@ impl Home for Gate {
                 outcome
             }),
         }
+    }
+
+    fn memory(&self) -> Memory {
+        Memory { limit: self.memory_limit, ..Memory::default() }
     }
 
     fn hub(&self) -> &Arc<WatchHub> {
@@ -258,6 +263,12 @@ pub(crate) fn region_with(limits: HistoryLimits) -> Region {
     regions_with(&["eu"], limits, Some(&issuer())).remove(0)
 }
 
+/// One region whose daemon has this memory limit.
+pub(crate) fn region_within(memory_limit: u64) -> Region {
+    let founder = GroupId::new("eu").unwrap();
+    linked(vec![one("eu", 1, &founder, (HistoryLimits::default(), Some(memory_limit)), Some(&issuer()))]).remove(0)
+}
+
 /// One region whose daemon was given no key for tokens of service accounts.
 pub(crate) fn region_without_keys() -> Region {
     regions_with(&["eu"], HistoryLimits::default(), None).remove(0)
@@ -283,8 +294,12 @@ pub(crate) fn regions_signing(names: &[&str], limits: HistoryLimits, issuers: &[
         .iter()
         .zip(1_u64..)
         .zip(issuers)
-        .map(|((name, seed), issuer)| one(name, seed, &founder, limits, *issuer))
+        .map(|((name, seed), issuer)| one(name, seed, &founder, (limits, None), *issuer))
         .collect();
+    linked(regions)
+}
+
+fn linked(regions: Vec<Region>) -> Vec<Region> {
     for region in &regions {
         let peer = |other: &Region| Peer {
             api: Arc::downgrade(&other.api),
@@ -297,7 +312,13 @@ pub(crate) fn regions_signing(names: &[&str], limits: HistoryLimits, issuers: &[
     regions
 }
 
-fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: Option<&Arc<Issuer>>) -> Region {
+fn one(
+    name: &str,
+    seed: u64,
+    founder: &GroupId,
+    (limits, memory_limit): (HistoryLimits, Option<u64>),
+    issuer: Option<&Arc<Issuer>>,
+) -> Region {
     let home = MemoryHome::with_limits(GroupId::new(name).unwrap(), limits);
     let url = format!("https://{name}.example:6443");
     let random = Arc::new(TestRandom(AtomicU64::new(seed)));
@@ -315,6 +336,7 @@ fn one(name: &str, seed: u64, founder: &GroupId, limits: HistoryLimits, issuer: 
         catches_up: AtomicBool::new(false),
         others_between: AtomicBool::new(false),
         afterwards: Mutex::default(),
+        memory_limit,
     });
     let link = Arc::new(Link {
         name: name.to_owned(),

@@ -34,6 +34,7 @@ mod quotas;
 mod region_keys;
 mod regions;
 mod relocation;
+mod request_memory;
 mod serve;
 mod shards;
 mod tenants;

@@ -1,0 +1,92 @@
+//! A daemon with 64 MiB has 8 MiB for requests, 6 MiB of them for one, and 4 MiB for watches.
+
+use hanse_api_http::body::Response;
+use serde_json::{Value, json};
+
+use crate::fixture::{MAPS, Region, read, region_within, request};
+
+const ALICE: (&str, &str) = ("authorization", "Bearer alice");
+const BOB: (&str, &str) = ("authorization", "Bearer bob");
+
+/// Alice and Bob may do everything in `root`, and are no administrators of the platform.
+async fn small_region() -> Region {
+    let region = region_within(64 << 20);
+    let group = "rbac.authorization.k8s.io";
+    let subjects = ["alice", "bob"].map(|name| json!({"apiGroup": group, "kind": "User", "name": name}));
+    let role = json!({"apiGroup": group, "kind": "ClusterRole", "name": "cluster-admin"});
+    let binding = json!({"metadata": {"name": "tenants"}, "roleRef": role, "subjects": subjects});
+    region.post(&format!("/apis/{group}/v1/clusterrolebindings"), &binding).await.expect(201);
+    region
+}
+
+fn large(name: &str) -> Value {
+    json!({"metadata": {"name": name}, "data": {"text": "[0,0]".repeat(100_000)}})
+}
+
+/// Alice repeats a request, reading no response, until she is refused. Returns the unread responses.
+async fn unread(region: &Region, line: &str) -> Vec<Response> {
+    let mut held = Vec::new();
+    loop {
+        let response = region.api.respond(request(line, &[ALICE], ""), None).await;
+        if response.status() != 200 {
+            let refusal = read(response).await;
+            assert!(refusal.failure(429).contains("share of the server's memory"));
+            assert_eq!(refusal.header("retry-after"), "1");
+            return held;
+        }
+        held.push(response);
+        assert!(held.len() < 1_000, "nothing was refused");
+    }
+}
+
+#[tokio::test]
+async fn a_body_costs_its_values_in_every_encoding() {
+    let (region, line) = (small_region().await, format!("POST {MAPS}"));
+    region.send(&line, &[ALICE], large("text").to_string()).await.expect(201);
+    let keys = || (0..10_000).map(|number| format!("k{number}"));
+    let wide = json!({"metadata": {"name": "wide"}, "data": keys().map(|key| (key, "v")).collect::<Value>()});
+    let yaml = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: wide\ndata:\n".to_owned()
+        + &keys().map(|key| format!("  {key}: v\n")).collect::<String>();
+    let apply = format!("PATCH {MAPS}/wide?fieldManager=test");
+    for (line, content_type, body) in [
+        (&line, "application/json", wide.to_string()),
+        (&line, "application/yaml", yaml.clone()),
+        (&apply, "application/apply-patch+yaml", yaml),
+    ] {
+        let refusal = region.send(line, &[ALICE, ("content-type", content_type)], body).await;
+        assert!(refusal.failure(413).contains("6 MiB of memory"), "{content_type}");
+    }
+    // An administrator has no limit, and what is stored stays changeable.
+    region.post(MAPS, &wide).await.expect(201);
+    let headers = [ALICE, ("content-type", "application/merge-patch+json")];
+    region.send(&format!("PATCH {MAPS}/wide"), &headers, r#"{"data":{"k0":"w"}}"#).await.expect(200);
+}
+
+#[tokio::test]
+async fn unread_lists_count_for_their_user_until_they_are_dropped() {
+    let (region, line) = (small_region().await, format!("GET {MAPS}"));
+    for number in 0..8 {
+        region.post(MAPS, &large(&format!("m{number}"))).await.expect(201);
+    }
+    let held = unread(&region, &line).await;
+    assert_eq!(held.len(), 3);
+    region.send(&line, &[BOB], "").await.expect(200);
+    region.get(MAPS).await.expect(200);
+    drop(held);
+    region.send(&line, &[ALICE], "").await.expect(200);
+    let as_yaml = [ALICE, ("accept", "application/yaml")];
+    assert_eq!(region.send(&line, &as_yaml, "").await.status, 413);
+    assert_eq!(region.send(&format!("{line}?limit=2"), &as_yaml, "").await.status, 200);
+    assert!(region.api.metrics().contains("hanse_api_queue_refusals_total{why=\"memory\"} 1\n"));
+}
+
+#[tokio::test]
+async fn a_user_gets_a_third_of_the_watches_and_can_still_send_requests() {
+    let (region, line) = (small_region().await, format!("GET {MAPS}?watch=1"));
+    let held = unread(&region, &line).await;
+    assert!((100..120).contains(&held.len()), "{}", held.len());
+    region.open_as(&line, "bob").await;
+    region.send(&format!("GET {MAPS}"), &[ALICE], "").await.expect(200);
+    drop(held);
+    region.open_as(&line, "alice").await;
+}
