@@ -5,6 +5,7 @@
 
 mod audit_log;
 pub(crate) mod check;
+mod memory_parts;
 mod restart;
 
 use std::io::{self, Read};
@@ -288,6 +289,7 @@ impl Daemon {
         let gauge = Arc::new(Gauge::new(config.memory_bytes));
         let (group, home, guard) = start_group(&config, replica, environment, &space, &reserve, &gauge, admin).await?;
         first_start::note(&config);
+        memory_parts::divide(home.memory().limit);
         let node = Node::new(Dependencies {
             trust: Trust::Roots(key_files::roots(&config)?),
             notice,
@@ -338,7 +340,8 @@ impl Daemon {
             peers.spawn_boxed(audit.run(peers_stop.clone()));
         }
         peers.spawn_boxed(follow.run(peers_stop));
-        let limits = ConnectionLimits::within(getrlimit(Resource::Nofile).current);
+        let limits =
+            ConnectionLimits::within(getrlimit(Resource::Nofile).current).within_memory(node.home.memory().limit);
         work.spawn_boxed(Arc::clone(api).serve(sockets.api, sockets.tls, limits, stop.clone()));
         work.spawn_boxed(serving.run(stop.clone()));
         work.spawn_boxed(credentials.run(Arc::clone(api), stop.clone()));
@@ -415,7 +418,7 @@ async fn start_group(
     admin: &UnixListener,
 ) -> Result<(Group, Arc<dyn Home>, Arc<MemoryGuard>), RunError> {
     socket::while_starting(admin, "waits for room on its disk", disk_space::wait_for_room(space, reserve)).await;
-    let machine = hanse_store::machine::Machine::new(group_of(&config.region));
+    let machine = hanse_store::machine::Machine::with_limits(group_of(&config.region), memory_parts::history_limits());
     let hub = Arc::clone(machine.hub());
     let guard = Arc::new(MemoryGuard::new(Arc::clone(gauge), Arc::clone(&hub), Arc::clone(&seams.clock)));
 
