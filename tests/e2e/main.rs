@@ -30,6 +30,7 @@ mod lost;
 mod malformed;
 mod members;
 mod memory_limit;
+mod memory_cap;
 mod mounts;
 mod names;
 mod objects;

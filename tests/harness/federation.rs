@@ -329,9 +329,23 @@ impl Federation {
     /// # Errors
     /// The process cannot be started.
     pub fn start(&mut self, name: &str) -> Result<()> {
+        self.start_with(name, Command::new(binary("hansed")?))
+    }
+
+    /// As [`Federation::start`], with a limit on the daemon's memory (`RLIMIT_DATA`). Needs `prlimit`.
+    ///
+    /// # Errors
+    /// The process cannot be started.
+    pub fn start_within(&mut self, name: &str, bytes: u64) -> Result<()> {
+        let mut command = Command::new("prlimit");
+        command.arg(format!("--data={bytes}")).arg(binary("hansed")?);
+        self.start_with(name, command)
+    }
+
+    fn start_with(&mut self, name: &str, mut hansed: Command) -> Result<()> {
         let directory = self.path().join(name);
         let log = fs::OpenOptions::new().create(true).append(true).open(directory.join("hansed.log"))?;
-        let child = Command::new(binary("hansed")?)
+        let child = hansed
             .arg("run")
             .arg("--config")
             .arg(directory.join("hansed.toml"))
