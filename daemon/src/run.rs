@@ -287,9 +287,10 @@ impl Daemon {
         let space = Space::default();
         let reserve = Reserve { directory: config.data.clone(), bytes: config.disk_reserve_bytes };
         let gauge = Arc::new(Gauge::new(config.memory_bytes));
+        memory_parts::divide(gauge.memory().limit);
         let (group, home, guard) = start_group(&config, replica, environment, &space, &reserve, &gauge, admin).await?;
         first_start::note(&config);
-        memory_parts::divide(home.memory().limit);
+
         let node = Node::new(Dependencies {
             trust: Trust::Roots(key_files::roots(&config)?),
             notice,
