@@ -183,7 +183,7 @@ impl Pool {
     }
 
     /// Splits large bytes into chunks; `None` for small ones.
-    fn cut(&self, bytes: &[u8]) -> Option<Body> {
+    pub(crate) fn cut(&self, bytes: &[u8]) -> Option<Body> {
         if bytes.len() < CUT_BYTES_MIN {
             return None;
         }

@@ -49,8 +49,8 @@ impl Event {
     }
 
     /// The event that deletes the object at the key.
-    pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision) -> Self {
-        let object = Arc::new(previous.farewell(revision));
+    pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision, pool: &Pool) -> Self {
+        let object = Arc::new(previous.farewell(revision, pool));
         Self { kind: EventKind::Deleted, key, object, previous: Some(previous), revision }
     }
 

@@ -88,11 +88,12 @@ impl Object {
         Some(Self { revision, body, revision_at, relations, deleting, held })
     }
 
-    /// The same object with the revision of its deletion.
-    pub(crate) fn farewell(&self, revision: Revision) -> Self {
+    /// The same object with the revision of its deletion. A large one shares its chunks, so deleting needs no memory.
+    pub(crate) fn farewell(&self, revision: Revision, pool: &Pool) -> Self {
         let old = self.bytes();
         let (before, after) = self.around_revision(&old);
-        let body = Body::in_line(EventKind::Deleted, [before, revision.to_string().as_bytes(), after]);
+        let own = Body::in_line(EventKind::Deleted, [before, revision.to_string().as_bytes(), after]);
+        let body = pool.cut(&own.joined()).unwrap_or(own);
         Self { revision, body, relations: Arc::clone(&self.relations), ..*self }
     }
 
@@ -339,7 +340,7 @@ mod tests {
         let text = std::str::from_utf8(&bytes).unwrap();
         assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{text}}}\n"));
         assert_eq!(Some(bytes.as_ptr()), line.get(25..).map(<[u8]>::as_ptr));
-        let gone = object.farewell(Revision(12));
+        let gone = object.farewell(Revision(12), &crate::chunk::Pool::default());
         let line = gone.body.line(EventKind::Deleted);
         assert_eq!(gone.revision(), Revision(12));
         assert!(line.starts_with(br#"{"type":"DELETED","object":{"metadata":{"name":"a","resourceVersion":"12"}}}"#));

@@ -190,7 +190,7 @@ impl State {
         self.tally_object(&key, Some(&previous), None);
         self.ending_namespaces.remove(&key);
         self.index_phase(&key, None);
-        self.history.push(Arc::new(Event::deleted(key, previous, revision)));
+        self.history.push(Arc::new(Event::deleted(key, previous, revision, &self.pool)));
     }
 
     /// The group.
