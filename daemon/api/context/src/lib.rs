@@ -5,12 +5,13 @@
 //!
 //! This crate must not know the verbs, admission or routing: they depend on it.
 //!
-//! Reading order: `Context`, `services`, `annotations`, `refusal_warnings`, `metrics`.
+//! Reading order: `Context`, `services`, `annotations`, `refusal_warnings`, `metrics`, `traffic`.
 
 pub mod annotations;
 pub mod metrics;
 pub mod refusal_warnings;
 pub mod services;
+pub mod traffic;
 
 use std::sync::Arc;
 

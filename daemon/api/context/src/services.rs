@@ -9,6 +9,7 @@ use hanse_base::random::Random;
 use tokio::sync::watch;
 
 use crate::metrics::Metrics;
+use crate::traffic::Traffic;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
@@ -60,6 +61,8 @@ pub struct Services {
     pub concurrency: ConcurrencyLimit,
     /// The counters and histograms of the API server.
     pub metrics: Metrics,
+    /// The recent requests and refusals of each workspace.
+    pub traffic: Traffic,
     /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
     /// rejected.
     pub closing: watch::Sender<bool>,

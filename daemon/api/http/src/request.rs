@@ -218,6 +218,8 @@ pub enum RequestKind {
     Budget,
     /// The version of the API.
     Version,
+    /// `/top`: the largest or busiest workspaces of a subtree.
+    Top,
     /// `/metrics`: the daemon's metrics.
     Metrics,
     /// `/access/agents`: the data for an agent's invitation.
@@ -452,6 +454,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         }
         ["agents", name, "control"] => RequestKind::Agent((*name).to_owned(), AgentVerb::Control),
         ["agents", name, "data"] => RequestKind::Agent((*name).to_owned(), AgentVerb::Data),
+        ["top"] if matches!(target, Target::Cluster(_)) => RequestKind::Top,
         ["version"] => RequestKind::Version,
         ["healthz", check @ ..] => health(Probe::Healthz, check)?,
         ["livez", check @ ..] => health(Probe::Livez, check)?,

@@ -14,6 +14,7 @@ use http::{HeaderValue, Method};
 
 use crate::audit::record::Record;
 use crate::route::passage::Passage;
+use crate::top::charge::Charge;
 use hanse_api_authn::user::User;
 use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
@@ -32,6 +33,8 @@ pub(crate) struct RequestInfo {
     pub(crate) record: Option<Box<Record>>,
     pub(crate) warnings: RefusalWarnings,
     pub(crate) passage: Passage,
+    /// The workspace that the request counts for, once authorized.
+    pub(crate) charge: Option<Charge>,
 }
 
 impl RequestInfo {
@@ -43,6 +46,7 @@ impl RequestInfo {
             record: None,
             warnings: RefusalWarnings::default(),
             passage: Passage::default(),
+            charge: None,
         }
     }
 

@@ -33,6 +33,7 @@ use crate::route;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::token_user;
+use crate::top::charge::Charge;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
@@ -41,6 +42,7 @@ use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
+use hanse_api_context::traffic::Traffic;
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::all_headers;
@@ -126,6 +128,7 @@ impl Api {
             random,
             crds: CrdCache::default(),
             metrics: Metrics::default(),
+            traffic: Traffic::default(),
             closing: watch::Sender::new(false),
             requests: AtomicUsize::new(0),
             watches: AtomicUsize::new(0),
@@ -368,6 +371,7 @@ impl Api {
             authenticated.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
+        info.charge = Charge::of(&authenticated, permit.target());
         if let RouteTarget::Here(located) = permit.target() {
             info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
         }

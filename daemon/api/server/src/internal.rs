@@ -2,6 +2,7 @@
 
 use hanse_base::id::GroupId;
 
+use crate::top;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
@@ -27,6 +28,7 @@ pub(super) async fn respond(
         handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
         whereabouts::TARGET => Box::pin(whereabouts::respond(home, body)).await,
         distrust::TARGET => Box::pin(distrust::respond(services, from, body)).await,
+        top::report::TARGET => Box::pin(top::report::respond(services, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         handover::needs::TARGET => Box::pin(handover::needs::respond(services, from, body)).await,

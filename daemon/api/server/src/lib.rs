@@ -41,6 +41,7 @@ pub mod listener;
 mod pages;
 mod socket;
 mod tcp;
+mod top;
 mod websocket;
 mod window_updates;
 

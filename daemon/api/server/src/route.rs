@@ -120,6 +120,12 @@ async fn route_non_resource(
     match (&authenticated.request.kind, permit.target()) {
         (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &authenticated.user)).await,
         (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
+        (RequestKind::Top, RouteTarget::Here(located)) => {
+            Box::pin(crate::top::respond(services, &authenticated.request, &located.cluster)).await
+        }
+        (RequestKind::Top, RouteTarget::Elsewhere(located)) => {
+            Box::pin(forwarding::forward(services, authenticated, located)).await
+        }
         (RequestKind::WhoCan, RouteTarget::Here(located)) => {
             Box::pin(access_pages::who_can(services, &authenticated, &located.cluster)).await
         }

@@ -112,7 +112,11 @@ impl Api {
             if !is_void {
                 let authenticated = self.authenticated(received, identified?, body, info)?;
                 let response = self.guarded(authenticated, info).await;
+                let charge = info.charge.take();
                 if !info.passage.voids(home, &response) {
+                    if let Some(charge) = charge {
+                        charge.count(&self.services, response.as_ref().err());
+                    }
                     return response;
                 }
             }

@@ -219,13 +219,14 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
 }
 
 /// Whether the request asks a parent's home to admit a Workspace.
-pub(super) fn is_question(request: &Request) -> bool {
+pub(crate) fn is_question(request: &Request) -> bool {
     matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path))
 }
 
 /// Whether only the home can serve the request. Every region holds all Workspaces and Shards.
-pub(super) fn is_for_home(request: &Request) -> bool {
+pub(crate) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
+        RequestKind::Top => true,
         RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
         RequestKind::Discovery(_)
         | RequestKind::OpenApi(_)

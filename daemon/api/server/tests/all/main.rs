@@ -40,6 +40,7 @@ mod shards;
 mod tenants;
 mod token_webhook;
 mod tokens;
+mod top;
 mod types;
 mod watches;
 mod webhooks;
