@@ -40,6 +40,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
         | ["ws", "use" | "tree" | "move" | "budget"]
         | ["ws", "move", .., "--to"]
         | [.., "-w" | "--under"]
+        | ["top"]
         | ["grant" | "revoke", _, _] => {
             return ws::complete(&Kube::default(), word);
         }

@@ -32,6 +32,7 @@ mod survival;
 mod table;
 mod takeover;
 mod token;
+mod top;
 mod tree;
 mod who_can;
 mod workspace_path;
@@ -200,6 +201,12 @@ enum Command {
         after_help = "Examples:\n  hanse who-can create secrets -w root:acme\n  hanse who-can use workspacetypes/team"
     )]
     WhoCan(who_can::WhoCan),
+    /// Show the largest or busiest workspaces of a subtree, as the user of your kubeconfig
+    ///
+    /// Requests and refusals are those of the last five minutes. A refusal is one by a budget, a quota, a concurrency
+    /// limit, or for lack of disk or memory.
+    #[command(after_help = "Examples:\n  hanse top :root --subtrees\n  hanse top root:acme --by requests --limit 5")]
+    Top(top::Top),
     /// Offer an API to other workspaces, bind one, or run a controller for each of its consumers
     Api(api::Api),
     /// Offer Kubernetes clusters as workspaces
@@ -280,6 +287,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,
+        Command::Top(top) => show(&top.run(form)?)?,
         Command::Api(api) => show(&api.run(as_json)?)?,
         Command::Agent(agent) => show(&agent.run(as_json)?)?,
         Command::Manual(manual) => show(&manual.run(Arguments::command()).map_err(ClientError::Output)?)?,

@@ -1,0 +1,98 @@
+//! `hanse top`: lists the largest or busiest workspaces of a subtree.
+
+use clap::Args;
+use serde_json::Value;
+
+use crate::client::ClientError;
+use crate::kube::Kube;
+use crate::output::Form;
+use crate::table;
+use crate::workspace_path::resolve;
+
+const FIGURES: [&str; 6] = ["bytes", "objects", "workspaces", "published-bytes", "requests", "refusals"];
+
+#[derive(Debug, Args)]
+pub(crate) struct Top {
+    /// The workspace whose subtree is shown
+    #[arg(default_value = ".")]
+    path: String,
+    /// The figure that orders the rows
+    #[arg(long, value_name = "FIGURE", default_value = "bytes", value_parser = FIGURES)]
+    by: String,
+    /// Include its descendants in the figures of each workspace
+    #[arg(long)]
+    subtrees: bool,
+    /// The most rows, up to 500
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=500))]
+    limit: u16,
+    #[command(flatten)]
+    kube: Kube,
+}
+
+impl Top {
+    pub(crate) fn run(&self, form: Form) -> Result<String, ClientError> {
+        let Self { path, by, subtrees, limit, kube } = self;
+        let path = resolve(kube, path)?;
+        let answer = kube.get(&format!("/clusters/{path}/top?by={by}&subtrees={subtrees}&limit={limit}"))?;
+        Ok(if form.is_data() { format!("{answer:#}\n") } else { shown(&answer, form) })
+    }
+}
+
+fn shown(answer: &Value, form: Form) -> String {
+    let mut columns = vec![
+        ("PATH", "path"),
+        ("REGION", "region"),
+        ("OBJECTS", "objects"),
+        ("BYTES", "bytes"),
+        ("WORKSPACES", "workspaces"),
+        ("REQUESTS", "requests"),
+        ("REFUSALS", "refusals"),
+    ];
+    if form == Form::Wide || answer["by"] == "published-bytes" {
+        columns.insert(4, ("PUBLISHED", "publishedBytes"));
+    }
+    let headers: Vec<&str> = columns.iter().map(|(header, _)| *header).collect();
+    let items = answer["items"].as_array().into_iter().flatten();
+    let rows: Vec<Vec<String>> =
+        items.map(|item| columns.iter().map(|(_, field)| cell(item, field)).collect()).collect();
+    let mut text = table::render(&headers, &rows);
+    for missing in answer["incomplete"].as_array().into_iter().flatten() {
+        let daemon = missing["daemon"].as_str().map(|id| format!("daemon {id} of ")).unwrap_or_default();
+        let (region, reason) = (cell(missing, "region"), cell(missing, "reason"));
+        text.push_str(&format!("incomplete: {daemon}region {region} {reason}; see `hanse status`\n"));
+    }
+    text
+}
+
+fn cell(item: &Value, field: &str) -> String {
+    match item[field].as_u64() {
+        Some(amount) if matches!(field, "bytes" | "publishedBytes") => table::bytes(amount),
+        Some(amount) => amount.to_string(),
+        None => item[field].as_str().unwrap_or("-").to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::shown;
+    use crate::output::Form;
+
+    #[test]
+    fn the_table_names_what_is_missing() {
+        let item = json!({
+            "path": "root:a", "region": "eu", "objects": 3, "bytes": 2048, "publishedBytes": 17, "workspaces": 0,
+            "requests": 9, "refusals": 1,
+        });
+        let missing = json!({"region": "us", "daemon": null, "reason": "is out of reach"});
+        let answer = json!({"by": "bytes", "items": [item], "incomplete": [missing]});
+        let lines = [
+            "PATH     REGION   OBJECTS   BYTES     WORKSPACES   REQUESTS   REFUSALS\n",
+            "root:a   eu       3         2.0 KiB   0            9          1\n",
+            "incomplete: region us is out of reach; see `hanse status`\n",
+        ];
+        assert_eq!(shown(&answer, Form::Table), lines.concat());
+        assert!(shown(&answer, Form::Wide).contains("2.0 KiB   17 B"));
+    }
+}
