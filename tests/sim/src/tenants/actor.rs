@@ -21,6 +21,7 @@ use crate::world::region_name;
 const WORKSPACES: &str = "apis/tenancy.kcp.io/v1alpha1/workspaces";
 const GRANTS: &str = "apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 const BINDINGS: &str = "apis/apis.kcp.io/v1alpha2/apibindings";
+const EXPORTS: &str = "apis/apis.kcp.io/v1alpha2/apiexports";
 const SCHEMAS: &str = "apis/apis.kcp.io/v1alpha1/apiresourceschemas";
 const DESCRIPTION: &str = "apis/core.kcp.io/v1alpha1/logicalclusters/cluster";
 /// Few, so that a name passes from one workspace to another.
@@ -301,20 +302,26 @@ impl Actor {
         let (id, _) = self.pick(|one| !one.is_ordered).filter(|_| self.bulky.len() < 2)?;
         self.bulky.push(id.clone());
         let schema = json!({"type": "object", "description": "x".repeat(6 << 10)});
-        let spec = json!({
-            "group": "example.org", "scope": "Cluster", "names": {"plural": "loads", "kind": "Load"},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
-        });
-        for _schema in 0..10 {
-            let name = format!("{}.loads.example.org", self.new_name("s"));
+        let mut resources = Vec::new();
+        for number in 0..10 {
+            let plural = format!("loads{number}");
+            let name = format!("{}.{plural}.example.org", self.new_name("s"));
+            let spec = json!({
+                "group": "example.org", "scope": "Cluster", "names": {"plural": plural, "kind": format!("Load{number}")},
+                "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
+            });
             self.done("POST", (&id, SCHEMAS), json!({"metadata": {"name": name}, "spec": spec})).await?;
+            resources.push(json!({"group": "example.org", "name": plural, "schema": name, "storage": {"crd": {}}}));
         }
-        Some(())
+        // Only exported schemas are copied.
+        let export = json!({"metadata": {"name": "loads"}, "spec": {"resources": resources}});
+        self.done("POST", (&id, EXPORTS), export).await.map(drop)
     }
 
     async fn empty_copies(&mut self) -> Option<()> {
         let id = self.bulky.pop()?;
-        self.done("DELETE", (&id, SCHEMAS), Value::Null).await.map(drop)
+        self.done("DELETE", (&id, SCHEMAS), Value::Null).await?;
+        self.done("DELETE", (&id, &format!("{EXPORTS}/loads")), Value::Null).await.map(drop)
     }
 
     /// Picks a free name under `root` or under an older workspace, which may be terminating or lost.
