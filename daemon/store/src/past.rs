@@ -1,8 +1,8 @@
 //! Reconstructs the state at an earlier revision from the newest state and the history window. Paginated lists
 //! (`continue`) and `resourceVersionMatch=Exact` use it.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::Peekable;
 use std::sync::Arc;
 
@@ -14,7 +14,35 @@ use crate::key::{Key, Scope};
 use crate::object::Object;
 use crate::state::State;
 
+/// About as many events can be skipped in the time that parsing one object takes.
+const EVENTS_PER_OBJECT: u64 = 64;
+
 impl State {
+    /// The keys in the scopes whose objects were created, changed or deleted after the revision.
+    ///
+    /// Scans the events since the revision. Returns `None` if the window has lost some of them, or if they are so many
+    /// that reading all objects of the scopes costs less.
+    #[must_use]
+    pub fn changed_keys(&self, scopes: &[Scope], after: Revision) -> Option<BTreeSet<&Key>> {
+        let objects: u64 = scopes.iter().map(|scope| self.count(scope) + 1).sum();
+        let prefixes: Vec<Vec<u8>> = scopes.iter().map(Scope::prefix).collect();
+        let mut keys = BTreeSet::new();
+        for (event, scanned) in self.events_after(after).ok()?.zip(0_u64..) {
+            if scanned == objects * EVENTS_PER_OBJECT {
+                return None;
+            }
+            let key = &event.key;
+            if scopes
+                .iter()
+                .zip(&prefixes)
+                .any(|(scope, prefix)| key.as_bytes().starts_with(prefix) && scope.contains(key))
+            {
+                keys.insert(key);
+            }
+        }
+        Some(keys)
+    }
+
     /// The object at the key as of the revision. A future revision reads the newest state.
     ///
     /// Scans the events since the revision.
