@@ -3,6 +3,7 @@
 mod update;
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 use std::sync::{Arc, LazyLock};
 
 use hanse_base::id::{ClusterId, GroupId};
@@ -124,6 +125,12 @@ impl Tree {
     /// All workspaces by id, deleted ones included.
     pub fn iter(&self) -> impl Iterator<Item = (&ClusterId, &Node)> + '_ {
         self.nodes.iter().map(|(id, entry)| (id, &entry.node))
+    }
+
+    /// The ids of [`Self::iter`], starting after `after`.
+    pub fn ids_after<'a>(&'a self, after: Option<&ClusterId>) -> impl Iterator<Item = &'a ClusterId> + use<'a> {
+        let start = after.cloned().map_or(Bound::Unbounded, Bound::Excluded);
+        self.nodes.range::<_, ClusterId>((start, Bound::Unbounded)).map(|(id, _)| id)
     }
 
     /// Each id with the groups that have a row for it, the owner first.
