@@ -11,7 +11,7 @@ use hanse_store::transit::Transit;
 use crate::namespace::NAMESPACES;
 use crate::quota::{self, RESOURCE_QUOTAS};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
-use crate::role::{self, CLUSTER_ROLES};
+use crate::role::CLUSTER_ROLES;
 use crate::signing::SIGNING_REQUESTS;
 use crate::task::{Item, Now, Step, Task};
 use crate::triggers::{self, Triggers};
@@ -67,7 +67,7 @@ fn examine(state: &State, key: &Key, triggers: &mut Triggers, found: &mut Vec<It
         }
         RESOURCE_QUOTAS => found.push(quota::item(key)),
         LOGICAL_CLUSTERS => found.extend(cluster_path::item(state, key.cluster())),
-        CLUSTER_ROLES if role::aggregates(object) => found.push(role::item(key)),
+        CLUSTER_ROLES => found.extend(triggers.aggregations.examine(state, key)),
         SIGNING_REQUESTS => found.push(Item::Certificate(key.clone())),
         _ => {}
     }

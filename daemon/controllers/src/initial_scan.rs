@@ -16,7 +16,7 @@ use crate::namespace::NAMESPACES;
 use crate::namespace_defaults;
 use crate::quota::{self, RESOURCE_QUOTAS};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
-use crate::role::{self, CLUSTER_ROLES};
+use crate::role::CLUSTER_ROLES;
 use crate::signing::SIGNING_REQUESTS;
 use crate::task::{Item, Now, Step};
 use crate::triggers::{self, Triggers};
@@ -81,11 +81,9 @@ impl InitialScan {
             ScanStage::Clusters => {
                 self.listed(state, LOGICAL_CLUSTERS, |key| found.extend(cluster_path::item(state, key.cluster())))
             }
-            ScanStage::Roles => self.listed(state, CLUSTER_ROLES, |key| {
-                if state.get(key).is_some_and(|role| role::aggregates(role)) {
-                    found.push(role::item(key));
-                }
-            }),
+            ScanStage::Roles => {
+                self.listed(state, CLUSTER_ROLES, |key| found.extend(triggers.aggregations.examine(state, key)))
+            }
             ScanStage::Certificates => {
                 self.listed(state, SIGNING_REQUESTS, |key| found.push(Item::Certificate(key.clone())))
             }

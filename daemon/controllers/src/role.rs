@@ -12,7 +12,9 @@ use hanse_base::id::ClusterId;
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
+use hanse_schema::value::items;
 use hanse_store::budget::{Demand, Limits};
+use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object};
 use hanse_store::state::State;
@@ -34,24 +36,85 @@ const RULE_FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceName
 const RULES_BYTES_MAX: usize = 1 << 20;
 
 /// Whether a role has an `aggregationRule`. A byte search avoids parsing.
-pub(crate) fn aggregates(role: &Object) -> bool {
+fn aggregates(role: &Object) -> bool {
     contains(&role.bytes(), b"\"aggregationRule\"")
 }
 
-/// The item of the logical cluster that a role is in.
-pub(crate) fn item(key: &Key) -> Item {
-    Item::Roles(key.cluster())
+/// The valid selectors of a role's `aggregationRule`.
+fn selectors(role: &Value) -> Vec<Selector> {
+    let selectors = items(&role["aggregationRule"]["clusterRoleSelectors"]);
+    selectors.iter().filter_map(|selector| Selector::from_object(selector, "").ok()).collect()
 }
 
-/// The next step for the roles of a logical cluster.
+fn is_selected(role: &Object, selectors: &[Selector]) -> bool {
+    selectors.iter().any(|selector| selector.matches_with(|key| role.label(key)))
+}
+
+/// The selectors of all aggregated roles, so that the write of a role that none selects causes no work.
+#[derive(Debug, Default)]
+pub(crate) struct Aggregations {
+    /// By logical cluster and role.
+    selectors: BTreeMap<ClusterId, BTreeMap<String, Vec<Selector>>>,
+    /// The same of all default roles, from their first use on.
+    defaults: Option<BTreeMap<String, Vec<Selector>>>,
+}
+
+impl Aggregations {
+    /// Records the selectors of the role at the key. Returns the item of its logical cluster if the role is aggregated.
+    pub(crate) fn examine(&mut self, state: &State, key: &Key) -> Option<Item> {
+        if let Some(role) = state.get(key).filter(|role| aggregates(role)) {
+            let own = selectors(&parse(&role.bytes()));
+            self.selectors.entry(key.cluster()).or_default().insert(key.name().to_owned(), own);
+            return Some(Item::Roles(key.cluster()));
+        }
+        let roles = self.selectors.get_mut(key.cluster_str())?;
+        roles.remove(key.name());
+        if roles.is_empty() {
+            self.selectors.remove(key.cluster_str());
+        }
+        None
+    }
+
+    /// The item that the event of a ClusterRole enqueues, if it can change the rules of an aggregated role.
+    pub(crate) fn triggered(&mut self, state: &State, event: &Event, settings: &Settings) -> Option<Item> {
+        let key = &event.key;
+        if let Some(item) = self.examine(state, key) {
+            return Some(item);
+        }
+        let stored = self.selectors.get(key.cluster_str())?;
+        let defaults = self.defaults.get_or_insert_with(|| {
+            default_roles(settings).iter().map(|role| (metadata::name(role).to_owned(), selectors(role))).collect()
+        });
+        let selects = |selectors: &Vec<Selector>| {
+            std::iter::once(&event.object).chain(&event.previous).any(|role| is_selected(role, selectors))
+        };
+        let counts = defaults.contains_key(key.name()) || stored.values().chain(defaults.values()).any(selects);
+        counts.then(|| Item::Roles(key.cluster()))
+    }
+}
+
+fn default_roles(settings: &Settings) -> Vec<Value> {
+    settings.default_roles.map_or_else(Vec::new, |make| make())
+}
+
+/// The next step for the roles of a logical cluster. Parses only those that take part in an aggregation.
 pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task: &Task, now: Now) -> Step {
     let scope = Scope { resource: CLUSTER_ROLES.to_owned(), cluster: Some(cluster.clone()), namespace: None };
-    if !state.list(&scope, None).any(|(_, role)| aggregates(role)) {
+    let aggregated: Vec<_> = state.list(&scope, None).filter(|(_, role)| aggregates(role)).collect();
+    if aggregated.is_empty() {
         return Step::Gone;
     }
     let mut roles: BTreeMap<String, Value> =
-        state.list(&scope, None).map(|(key, object)| (key.name().to_owned(), parse(&object.bytes()))).collect();
-    for mut role in settings.default_roles.into_iter().flat_map(|make| make()) {
+        aggregated.iter().map(|(key, object)| (key.name().to_owned(), parse(&object.bytes()))).collect();
+    let defaults = default_roles(settings);
+    let all: Vec<Selector> = roles.values().chain(&defaults).flat_map(selectors).collect();
+    let replaceable: BTreeSet<String> = defaults.iter().map(|role| metadata::name(role).to_owned()).collect();
+    for (key, object) in state.list(&scope, None) {
+        if replaceable.contains(key.name()) || is_selected(object, &all) {
+            roles.entry(key.name().to_owned()).or_insert_with(|| parse(&object.bytes()));
+        }
+    }
+    for mut role in defaults {
         if let Some(rules) = rules(&role, &roles) {
             role["rules"] = rules.into();
         }
@@ -59,7 +122,7 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
     }
     let (mut batch, mut revocations) = (task.batch(), task.batch());
     let (mut total, mut waits) = (None, false);
-    for (key, object) in state.list(&scope, None).filter(|(_, role)| aggregates(role)) {
+    for (key, object) in aggregated {
         if batch.is_full() || revocations.is_full() {
             break;
         }

@@ -12,7 +12,7 @@ use hanse_store::state::State;
 
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 use crate::reference::Crds;
-use crate::role::{self, CLUSTER_ROLES};
+use crate::role::{Aggregations, CLUSTER_ROLES};
 use crate::settings::Settings;
 use crate::signing::SIGNING_REQUESTS;
 use crate::task::Item;
@@ -22,6 +22,7 @@ use crate::{cluster_path, crd_naming, namespace_defaults, quota};
 #[derive(Debug, Default)]
 pub(crate) struct Triggers {
     pub(crate) settings: Settings,
+    pub(crate) aggregations: Aggregations,
     pub(crate) crds: Crds,
     /// The owners that wait for their dependents, by uid.
     waiting: BTreeMap<(ClusterId, String), Key>,
@@ -51,7 +52,7 @@ impl Triggers {
         items.extend(namespace_defaults::triggered(state, event, &self.settings));
         items.extend(cluster_path::triggered(state, event));
         if event.key.resource() == CLUSTER_ROLES {
-            items.push(role::item(&event.key));
+            items.extend(self.aggregations.triggered(state, event, &self.settings));
         }
         if event.key.resource() == SIGNING_REQUESTS && event.kind != EventKind::Deleted {
             items.push(Item::Certificate(event.key.clone()));

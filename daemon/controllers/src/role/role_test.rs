@@ -6,7 +6,7 @@ use hanse_store::key::Key;
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
-use super::CLUSTER_ROLES;
+use super::{Aggregations, CLUSTER_ROLES};
 use crate::rig_test::{Group, cluster, key, object, workspace};
 use crate::settings::Settings;
 use crate::work_queue::WorkQueue;
@@ -174,4 +174,35 @@ fn a_role_that_exceeds_a_budget_loses_rules_at_once_and_gains_them_when_there_is
     group.settle();
     assert_eq!(group.get(&at("two")).unwrap()["rules"], json!(whole));
     assert_eq!(group.work_queue.waiting(), 0);
+}
+
+#[test]
+fn only_a_role_that_takes_part_in_an_aggregation_causes_work() {
+    let (group, mut aggregations) = (Group::new(), Aggregations::default());
+    let mut causes_work = |name: &str, value: Value| {
+        let before = group.state().revision();
+        group.put(&role_key(name), &value);
+        let state = group.state();
+        let event = state.events_after(before).unwrap().next().unwrap();
+        aggregations.triggered(&state, event, &Settings::default()).is_some()
+    };
+    assert!(!causes_work("x", role("x", "a", &[])));
+    assert!(causes_work("made", made_of("made", &["a"])));
+    assert!(!causes_work("y", role("y", "b", &[])));
+    assert!(causes_work("y", role("y", "a", &[])));
+    assert!(causes_work("y", role("y", "b", &[])), "it was selected before");
+    assert!(!causes_work("made", role("made", "b", &[])));
+    assert!(!causes_work("z", role("z", "a", &[])));
+}
+
+#[test]
+fn a_new_leader_learns_which_roles_are_selected() {
+    let mut group = Group::new();
+    group.put(&role_key("made"), &made_of("made", &["a"]));
+    group.settle();
+    group.work_queue = WorkQueue::default();
+    group.settle();
+    group.put(&role_key("x"), &role("x", "a", &[rule("get", "pods")]));
+    group.settle();
+    assert_eq!(rules(&group, "made"), json!([rule("get", "pods")]));
 }
