@@ -75,7 +75,7 @@ pub fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str
     match resource {
         "clusterroles" => role(name).is_some(),
         "roles" => namespaced_role(namespace, name).is_some(),
-        "clusterrolebindings" => cluster == ROOT && of_root().any(|binding| binding.name == name),
+        "clusterrolebindings" => cluster == ROOT && OF_ROOT.iter().any(|binding| binding.name == name),
         _ => false,
     }
 }
@@ -99,7 +99,7 @@ pub(crate) static EVERYWHERE: LazyLock<Vec<RoleBinding>> = LazyLock::new(|| {
 
 /// The default bindings of all authenticated users in `root`. A stored ClusterRoleBinding replaces the default of the
 /// same name.
-pub(crate) fn of_root() -> impl Iterator<Item = RoleBinding> {
+pub(crate) static OF_ROOT: LazyLock<Vec<RoleBinding>> = LazyLock::new(|| {
     [
         ("system:kcp:tenancy:authenticated:access", "system:kcp:workspace:access"),
         ("system:kcp:authenticated:tenancy:reader", "system:kcp:tenancy:reader"),
@@ -110,7 +110,8 @@ pub(crate) fn of_root() -> impl Iterator<Item = RoleBinding> {
     ]
     .into_iter()
     .map(|(name, role)| binding(name, role, AUTHENTICATED))
-}
+    .collect()
+});
 
 fn binding(name: &str, role: &str, group: &str) -> RoleBinding {
     RoleBinding { name: name.to_owned(), role: role.to_owned(), groups: vec![group.into()], ..RoleBinding::default() }

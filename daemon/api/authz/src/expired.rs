@@ -125,7 +125,7 @@ impl RbacCache {
             return Err(why);
         }
         let last = self.held(&view, &cluster);
-        let defaults = Policy::new(cluster, []);
+        let defaults = Policy::new(cluster);
         let allows = |policy: &Policy| decide(&Rights::of(user, policy)).is_ok();
         if allows(&defaults) && allows(&last) { Ok(()) } else { Err(why) }
     }

@@ -4,11 +4,12 @@
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
 //! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies`,
-//! `expired` and `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate must not know
-//! routing, verbs or admission: they call it.
+//! `expired`, `subjects` and `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate
+//! must not know routing, verbs or admission: they call it.
 //!
-//! `policies` caches each parsed policy until one of its objects changes. The local replica may allow a request. A
-//! denial is decided again on a linearizable read, so a grant takes effect as soon as it is acknowledged.
+//! `policies` caches each parsed policy, and parses only the objects that have changed since. The local replica may
+//! allow a request. A denial is decided again on a linearizable read, so a grant takes effect as soon as it is
+//! acknowledged.
 //!
 //! The policy of a logical cluster in another region consists of its publications. The daemon fetches them from that
 //! home, and uses the local copy while the home is unreachable. Requests for an export use the copy also while the home
@@ -18,7 +19,7 @@
 //! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
 //! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
-//! `policies`, [`expired`], `workspace_issuers`.
+//! `local`, `cache`, `policies`, [`expired`], [`subjects`], `workspace_issuers`.
 
 pub mod rule;
 
@@ -33,6 +34,12 @@ pub mod decision;
 pub mod escalation;
 pub mod impersonation;
 
+mod cache;
 pub mod expired;
+mod local;
 pub mod policies;
+pub mod subjects;
 pub mod workspace_issuers;
+
+#[cfg(test)]
+mod rig_test;

@@ -1,35 +1,33 @@
 //! Loads and caches the policy of a logical cluster. The source is the local replica, the home in another region, or
 //! the local copy of that home's publications.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_base::mutant::Mutant;
-use hanse_store::key::Key;
-use hanse_store::object::Object;
 use hanse_store::state::State;
-use hanse_store::transit::PARCEL_PREFIX;
-use serde_json::Value;
 
+use crate::cache::SizedCache;
 use crate::decision::Rights;
-use crate::policy::{Entry, Policy, ROLE_BINDINGS, ROLES};
+use crate::local::{LocalPolicy, Source};
+use crate::policy::Policy;
+use crate::subjects::SubjectIndex;
 use hanse_api_authn::user::User;
-use hanse_api_http::cache::Cache;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS};
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::{DECIDING, excerpt, published, scope};
+use hanse_api_publication::excerpt::published;
 use hanse_api_publication::lag::Lags;
 use hanse_api_publication::message::{PublicationError, PublicationRequest, ask};
 use hanse_api_publication::stay::{self, Stay};
 
-/// Capacity of the caches of parsed policies, in logical clusters. An evicted policy is parsed again on its next use.
-const POLICIES_CACHED: usize = 8_192;
+/// The local replica's parsed policies may take this part of the daemon's memory, and fetched ones a quarter as much.
+/// An evicted policy is parsed again on its next use.
+const MEMORY_DIVISOR: u64 = 32;
+/// The memory that is assumed for a daemon without a known limit.
+const MEMORY_ASSUMED: u64 = 8 << 30;
 /// Timeout for fetching from the home when the local copy is usable.
 const HOME_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The most groups that one fetch asks, each the heir of the one before.
@@ -51,34 +49,25 @@ pub struct RbacCache {
     copy_age_max: Duration,
     /// Tracks how far the local copies of other groups' publications are behind.
     pub lags: Arc<Lags>,
-    held: Cache<ClusterId, Arc<LocalPolicy>>,
+    held: SizedCache<Arc<LocalPolicy>>,
     /// Policies fetched from other homes, each with that home and its revision there.
-    fetched: Cache<ClusterId, (GroupId, Revision, Arc<Policy>)>,
-}
-
-/// A policy built from the local replica's objects.
-struct LocalPolicy {
-    policy: Arc<Policy>,
-    /// The group whose copy it was built from.
-    copy: Option<GroupId>,
-    /// The revision of the last change to its source resources.
-    changed: Revision,
-    /// A state revision at which it is known to be current.
-    checked: AtomicU64,
-    /// Its parsed objects by revision. No two objects share a revision.
-    entries: HashMap<Revision, Entry>,
+    fetched: SizedCache<(GroupId, Revision, Arc<Policy>)>,
+    pub(crate) subjects: tokio::sync::Mutex<SubjectIndex>,
 }
 
 impl RbacCache {
     /// Creates an empty cache. `copy_age_max` limits the age of the copies that it uses for other regions' policies.
     pub fn new(federation: Arc<dyn Federation>, clock: Arc<dyn Clock>, copy_age_max: Duration) -> Self {
+        let memory = federation.local().memory().limit.unwrap_or(MEMORY_ASSUMED);
+        let bytes_max = usize::try_from(memory / MEMORY_DIVISOR).unwrap_or(usize::MAX);
         Self {
             federation,
             clock,
             copy_age_max,
             lags: Arc::default(),
-            held: Cache::new(POLICIES_CACHED),
-            fetched: Cache::new(POLICIES_CACHED),
+            held: SizedCache::new(bytes_max),
+            fetched: SizedCache::new(bytes_max / 4),
+            subjects: tokio::sync::Mutex::default(),
         }
     }
 
@@ -202,54 +191,22 @@ impl RbacCache {
     /// Returns the policy according to a state of the local group: from the logical cluster's own objects, or from
     /// their copies, however old.
     pub fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
-        let (before, now) = (self.held.get(cluster), state.revision().0);
-        let Stay { copy: elsewhere, is_current, .. } = Stay::of(state, cluster);
-        let before = before.filter(|held| held.copy.as_ref() == elsewhere);
-        if let Some(held) = before.as_ref().filter(|held| held.checked.load(Ordering::Relaxed) == now) {
+        let source = Source::of(state, cluster);
+        let before = self.held.get(cluster).filter(|held| held.source == source);
+        if let Some(held) = before.as_ref().filter(|held| held.holds_in(state)) {
             return Arc::clone(&held.policy);
         }
-        let resources = DECIDING.into_iter().chain([ROLES, ROLE_BINDINGS]);
-        let changed = match elsewhere {
-            Some(group) => copy::last_change(state, group),
-            None => resources.clone().map(|resource| state.last_change(cluster, resource)).max().unwrap_or_default(),
-        };
-        if let Some(held) = before.as_ref().filter(|held| held.changed == changed) {
-            held.checked.store(now, Ordering::Relaxed);
-            return Arc::clone(&held.policy);
+        let updated = before.as_ref().and_then(|held| held.updated(state, &self.federation.local().read_local()));
+        let held = updated.unwrap_or_else(|| LocalPolicy::build(state, cluster, source));
+        let policy = Arc::clone(&held.policy);
+        if before.is_none_or(|before| before.checked() <= state.revision()) {
+            self.held.put(cluster, Arc::new(held), policy.bytes());
         }
-        let mut entries = Vec::new();
-        for resource in resources {
-            let scope = match elsewhere {
-                Some(group) => copy::scope(group, resource, Some(cluster)),
-                None if !is_current && resource == LOGICAL_CLUSTERS => {
-                    scope(&format!("{PARCEL_PREFIX}{resource}"), Some(cluster))
-                }
-                None => scope(resource, Some(cluster)),
-            };
-            for (key, object) in state.list(&scope, None) {
-                let known = before.as_ref().and_then(|held| held.entries.get(&object.revision())).cloned();
-                let namespace = if elsewhere.is_some() { "" } else { key.namespace() };
-                entries.extend(
-                    known
-                        .or_else(|| parse(state, key, resource, namespace, object))
-                        .map(|entry| (object.revision(), entry)),
-                );
-            }
-        }
-        let policy = Arc::new(Policy::new(cluster.clone(), entries.iter().map(|(_, entry)| entry.clone())));
-        let held = LocalPolicy {
-            policy: Arc::clone(&policy),
-            copy: elsewhere.cloned(),
-            changed,
-            checked: now.into(),
-            entries: entries.into_iter().collect(),
-        };
-        self.held.put(cluster.clone(), Arc::new(held));
         policy
     }
 
-    /// Fetches the policy from the home, which sends the objects only if they have changed since the last fetch. A
-    /// former home names its heir instead.
+    /// Fetches the policy from the home, which sends the objects that have changed since the last fetch, or else all.
+    /// A former home names its heir instead.
     async fn fetch(&self, group: &GroupId, cluster: &ClusterId) -> Result<Arc<Policy>, PublicationError> {
         let (home, mut group) = (self.federation.local(), group.clone());
         for _ in 0..HOMES_ASKED_MAX {
@@ -261,29 +218,24 @@ impl RbacCache {
             }
             let before = self.fetched.get(cluster).filter(|(from, ..)| *from == group);
             let known = before.as_ref().map(|(_, revision, _)| *revision);
-            let question = PublicationRequest::Cluster { cluster: cluster.clone(), known };
+            let question = PublicationRequest::Cluster { cluster: cluster.clone(), known, partial: true };
             let mut page = ask(&*self.federation, &group, &question).await?;
             if let Some(heir) = page.heir.take() {
                 group = heir;
                 continue;
             }
-            if let Some((.., policy)) = before.filter(|_| known == Some(page.revision)) {
-                return Ok(policy);
+            let mut policy = match before {
+                Some((.., policy)) if known == Some(page.revision) => return Ok(policy),
+                Some((.., policy)) if page.partial => Policy::clone(&policy),
+                _ => Policy::new(cluster.clone()),
+            };
+            for item in page.items.into_iter().filter(|item| published(&item.resource).is_some()) {
+                policy.set(&item.resource, "", &item.name, item.object);
             }
-            let entries =
-                page.items.into_iter().filter_map(|item| Some(Entry::of(published(&item.resource)?, "", item.object?)));
-            let policy = Arc::new(Policy::new(cluster.clone(), entries));
-            self.fetched.put(cluster.clone(), (group, page.revision, Arc::clone(&policy)));
+            let policy = Arc::new(policy);
+            self.fetched.put(cluster, (group, page.revision, Arc::clone(&policy)), policy.bytes());
             return Ok(policy);
         }
         Err(PublicationError::Unavailable("the workspace is between two regions".to_owned()))
     }
-}
-
-fn parse(state: &State, key: &Key, resource: &'static str, namespace: &str, object: &Object) -> Option<Entry> {
-    let object: Value = match key.resource().trim_start_matches(PARCEL_PREFIX) {
-        LOGICAL_CLUSTERS => excerpt(state, &logical_cluster::key(&key.cluster())?, object)?,
-        _ => serde_json::from_slice(&object.bytes()).ok()?,
-    };
-    Some(Entry::of(resource, namespace, object))
 }

@@ -1,10 +1,14 @@
 //! The authorization data of one logical cluster, parsed and indexed by subject.
+//!
+//! A policy is made of persistent maps. Its successor shares all but the changed objects with it.
 
-use std::collections::HashMap;
+use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_store::state::ROOT;
+use imbl::{OrdMap, OrdSet};
 use serde_json::Value;
 
 use crate::defaults;
@@ -19,85 +23,177 @@ use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";
 /// The storage resource name of RoleBindings.
 pub(crate) const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
+/// The memory of the first nodes of the maps of one [`Rbac`].
+const RBAC_BYTES: usize = 2_048;
 
-/// One parsed object. A new policy shares unchanged entries with its predecessor.
+type ByName<T> = OrdMap<Arc<str>, T>;
+
+/// A binding that compares by its name. A set of these is a third of the size of a map, and each subject has one.
 #[derive(Debug, Clone)]
-pub(crate) enum Entry {
-    /// A role, with its namespace and name.
-    Role(Arc<str>, Arc<str>, Arc<Role>),
-    Binding(Arc<RoleBinding>),
-    /// Any other object, with its resource and name.
-    Other(&'static str, Arc<str>, Arc<Value>),
+struct Named(Arc<RoleBinding>);
+
+impl Borrow<str> for Named {
+    fn borrow(&self) -> &str {
+        &self.0.name
+    }
 }
 
-impl Entry {
-    pub(crate) fn of(resource: &'static str, namespace: &str, object: Value) -> Self {
-        let name = hanse_schema::metadata::name(&object).into();
-        match resource {
-            ROLES | CLUSTER_ROLES => Self::Role(namespace.into(), name, Arc::new(Role::of(&object))),
-            ROLE_BINDINGS | CLUSTER_ROLE_BINDINGS => Self::Binding(Arc::new(RoleBinding::of(namespace, &object))),
-            _ => Self::Other(resource, name, Arc::new(object)),
+impl Ord for Named {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.name.cmp(&other.0.name)
+    }
+}
+
+impl PartialOrd for Named {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Named {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.name == other.0.name
+    }
+}
+
+impl Eq for Named {}
+
+/// The roles and bindings of one namespace, or of the cluster scope.
+#[derive(Debug, Clone, Default)]
+struct Rbac {
+    roles: ByName<Arc<Role>>,
+    bindings: OrdSet<Named>,
+    by_user: ByName<OrdSet<Named>>,
+    by_group: ByName<OrdSet<Named>>,
+}
+
+impl Rbac {
+    fn is_empty(&self) -> bool {
+        self.roles.is_empty() && self.bindings.is_empty()
+    }
+
+    /// Replaces the binding of a name, and returns the old one.
+    fn bind(&mut self, name: &str, new: Option<Named>) -> Option<Named> {
+        let old = self.bindings.remove(name);
+        if let Some(old) = &old {
+            self.index(&old.0, |bound| drop(bound.remove(name)));
+        }
+        if let Some(new) = new {
+            self.index(&new.0, |bound| drop(bound.insert(new.clone())));
+            self.bindings.insert(new);
+        }
+        old
+    }
+
+    /// Changes the bindings of each subject of a binding.
+    fn index(&mut self, binding: &RoleBinding, change: impl Fn(&mut OrdSet<Named>)) {
+        for (index, subjects) in [(&mut self.by_user, &binding.users), (&mut self.by_group, &binding.groups)] {
+            for subject in subjects {
+                within(index, subject, OrdSet::is_empty, &change);
+            }
         }
     }
 }
 
-type ByName<T> = HashMap<Arc<str>, T>;
+/// Inserts or removes a value, and returns the old one.
+fn replace<T: Clone>(map: &mut ByName<T>, name: &str, value: Option<T>) -> Option<T> {
+    match value {
+        Some(value) => map.insert(name.into(), value),
+        None => map.remove(name),
+    }
+}
+
+/// Changes a collection in a map that holds no empty ones.
+fn within<T: Clone + Default, R>(
+    map: &mut ByName<T>,
+    name: &str,
+    is_empty: fn(&T) -> bool,
+    change: impl FnOnce(&mut T) -> R,
+) -> R {
+    let (key, mut value) = map.remove_with_key(name).unwrap_or_else(|| (name.into(), T::default()));
+    let result = change(&mut value);
+    if !is_empty(&value) {
+        map.insert(key, value);
+    }
+    result
+}
+
+/// An estimate of the memory that a parsed value takes.
+fn bytes_of(value: &Value) -> usize {
+    let inside: usize = match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(bytes_of).sum(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| 96 + name.len() + bytes_of(field)).sum(),
+        _ => 0,
+    };
+    size_of::<Value>() + inside
+}
 
 /// The policy of a logical cluster. If the home is in another region, it holds only published objects, so no Roles or
-/// RoleBindings.
-#[derive(Debug)]
+/// RoleBindings. Cheap to clone.
+#[derive(Debug, Clone)]
 pub struct Policy {
     /// The logical cluster that the policy governs.
     pub cluster: ClusterId,
-    /// By namespace and name.
-    roles: ByName<ByName<Arc<Role>>>,
+    cluster_wide: Rbac,
+    namespaces: ByName<Rbac>,
     /// The ClusterRoles that aggregate into default roles.
-    additions: Vec<Arc<Role>>,
-    bindings: Vec<Arc<RoleBinding>>,
-    by_user: ByName<Vec<Arc<RoleBinding>>>,
-    by_group: ByName<Vec<Arc<RoleBinding>>>,
+    additions: ByName<Arc<Role>>,
     /// By resource and name.
-    others: HashMap<&'static str, ByName<Arc<Value>>>,
+    others: ByName<ByName<Arc<Value>>>,
+    /// The estimated memory of all objects.
+    bytes: usize,
 }
 
 impl Policy {
-    pub(crate) fn new(cluster: ClusterId, entries: impl IntoIterator<Item = Entry>) -> Self {
-        let (roles, additions, bindings, by_user, by_group, others) = Default::default();
-        let mut policy = Self { cluster, roles, additions, bindings, by_user, by_group, others };
-        for entry in entries {
-            match entry {
-                Entry::Role(namespace, name, role) => {
-                    if namespace.is_empty() && role.aggregates_to.is_some() {
-                        policy.additions.push(Arc::clone(&role));
-                    }
-                    policy.roles.entry(namespace).or_default().insert(name, role);
-                }
-                Entry::Binding(binding) => policy.bind(binding),
-                Entry::Other(resource, name, object) => {
-                    drop(policy.others.entry(resource).or_default().insert(name, object))
-                }
-            }
-        }
-        if policy.cluster.as_str() == ROOT {
-            for binding in defaults::of_root() {
-                if !policy.bindings.iter().any(|own| own.namespace.is_empty() && own.name == binding.name) {
-                    policy.bind(Arc::new(binding));
-                }
-            }
-        }
-        policy
+    /// The policy without any stored object.
+    pub(crate) fn new(cluster: ClusterId) -> Self {
+        let (cluster_wide, namespaces, additions, others) = Default::default();
+        Self { cluster, cluster_wide, namespaces, additions, others, bytes: 0 }
     }
 
-    fn bind(&mut self, binding: Arc<RoleBinding>) {
-        for (index, names) in [(&mut self.by_user, &binding.users), (&mut self.by_group, &binding.groups)] {
-            for name in names {
-                let bound = index.entry(Arc::clone(name)).or_default();
-                if !bound.last().is_some_and(|last| Arc::ptr_eq(last, &binding)) {
-                    bound.push(Arc::clone(&binding));
-                }
-            }
+    /// Adds, replaces or removes one object. The cost is logarithmic in the number of the others.
+    pub(crate) fn set(&mut self, resource: &str, namespace: &str, name: &str, object: Option<Value>) {
+        // A RoleBinding without a namespace must not count as a ClusterRoleBinding.
+        if matches!(resource, ROLES | ROLE_BINDINGS) == namespace.is_empty() {
+            return;
         }
-        self.bindings.push(binding);
+        let (added, removed) = match resource {
+            ROLES | CLUSTER_ROLES => {
+                let role = object.map(|object| Arc::new(Role::of(&object)));
+                if namespace.is_empty() {
+                    let addition = role.as_ref().filter(|role| role.aggregates_to.is_some()).cloned();
+                    replace(&mut self.additions, name, addition);
+                }
+                let added = role.as_deref().map(Role::bytes);
+                (added, self.change(namespace, |rbac| replace(&mut rbac.roles, name, role)).as_deref().map(Role::bytes))
+            }
+            ROLE_BINDINGS | CLUSTER_ROLE_BINDINGS => {
+                let binding =
+                    object.map(|object| RoleBinding { name: name.to_owned(), ..RoleBinding::of(namespace, &object) });
+                let added = binding.as_ref().map(RoleBinding::bytes);
+                let binding = binding.map(|binding| Named(Arc::new(binding)));
+                (added, self.change(namespace, |rbac| rbac.bind(name, binding)).map(|old| old.0.bytes()))
+            }
+            _ => {
+                let (added, object) = (object.as_ref().map(bytes_of), object.map(Arc::new));
+                let old = within(&mut self.others, resource, OrdMap::is_empty, |all| replace(all, name, object));
+                (added, old.as_deref().map(bytes_of))
+            }
+        };
+        self.bytes = self.bytes + added.unwrap_or(0) - removed.unwrap_or(0);
+    }
+
+    fn change<R>(&mut self, namespace: &str, change: impl FnOnce(&mut Rbac) -> R) -> R {
+        match namespace {
+            "" => change(&mut self.cluster_wide),
+            _ => within(&mut self.namespaces, namespace, Rbac::is_empty, change),
+        }
+    }
+
+    /// An estimate of the memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes + (1 + self.namespaces.len()) * RBAC_BYTES
     }
 
     /// A published object that is neither role nor binding.
@@ -120,39 +216,53 @@ impl Policy {
 
     /// All bindings, the default ones last.
     pub fn bindings(&self) -> impl Iterator<Item = &RoleBinding> {
-        self.bindings.iter().map(|binding| &**binding).chain(&*defaults::EVERYWHERE)
+        let scopes = std::iter::once(&self.cluster_wide).chain(self.namespaces.values());
+        scopes.flat_map(|rbac| rbac.bindings.iter()).map(|binding| &*binding.0).chain(self.default_bindings())
     }
 
-    /// The bindings that match the user and apply in a namespace. Costs one lookup for each of the user's names and
+    /// The default bindings that no stored one replaces.
+    fn default_bindings(&self) -> impl Iterator<Item = &RoleBinding> {
+        let of_root: &[RoleBinding] = if self.cluster.as_str() == ROOT { defaults::OF_ROOT.as_slice() } else { &[] };
+        let stored = &self.cluster_wide.bindings;
+        of_root.iter().filter(move |binding| !stored.contains(binding.name.as_str())).chain(&*defaults::EVERYWHERE)
+    }
+
+    /// The bindings that match the user and apply in a namespace. Costs two lookups for each of the user's names and
     /// groups, regardless of the number of other bindings.
     pub(crate) fn bindings_of<'a>(
         &'a self,
         who: &'a Identity<'a>,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a RoleBinding> {
-        let by_name = who.names.iter().filter_map(|name| self.by_user.get(&**name));
-        let by_group = who.groups.iter().filter_map(|group| self.by_group.get(&**group));
-        let default = defaults::EVERYWHERE.iter().filter(|binding| binding.groups.iter().any(|group| who.is_in(group)));
-        by_name
-            .chain(by_group)
-            .flatten()
-            .map(|binding| &**binding)
-            .filter(|binding| binding.holds_in(namespace))
-            .chain(default)
+        let scopes = [Some(&self.cluster_wide), self.namespaces.get(namespace)];
+        let by_name = who
+            .names
+            .iter()
+            .flat_map(move |name| scopes.into_iter().flatten().filter_map(move |rbac| rbac.by_user.get(&**name)));
+        let by_group = who
+            .groups
+            .iter()
+            .flat_map(move |group| scopes.into_iter().flatten().filter_map(move |rbac| rbac.by_group.get(&**group)));
+        let default =
+            self.default_bindings().filter(move |binding| binding.groups.iter().any(|group| who.is_in(group)));
+        by_name.chain(by_group).flatten().map(|binding| &*binding.0).chain(default)
     }
 
     /// The rules of a binding's role; `None` if that role does not exist.
     pub fn rules<'a>(&'a self, binding: &RoleBinding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
-        let stored = |namespace: &str| Some(&*self.roles.get(namespace)?.get(&*binding.role)?.rules);
+        let stored = |rbac: &'a Rbac| rbac.roles.get(binding.role.as_str()).map(|role| role.rules.as_slice());
         let stored = match binding.role_kind {
-            RoleKind::Role => Some(
-                stored(&binding.namespace).or_else(|| defaults::namespaced_role(&binding.namespace, &binding.role))?,
-            ),
-            RoleKind::ClusterRole => stored(""),
+            RoleKind::Role if !binding.namespace.is_empty() => {
+                let own = self.namespaces.get(binding.namespace.as_str()).and_then(stored);
+                Some(own.or_else(|| defaults::namespaced_role(&binding.namespace, &binding.role))?)
+            }
+            RoleKind::Role => Some(stored(&self.cluster_wide)?),
+            RoleKind::ClusterRole => stored(&self.cluster_wide),
             RoleKind::Default => None,
         };
         let rank = AGGREGATED.iter().position(|name| stored.is_none() && *name == binding.role);
-        let added = self.additions.iter().filter(move |role| role.aggregates_to <= rank).flat_map(|role| &role.rules);
+        let additions = rank.map(|_| self.additions.values()).into_iter().flatten();
+        let added = additions.filter(move |role| role.aggregates_to <= rank).flat_map(|role| &role.rules);
         Some(stored.or_else(|| defaults::role(&binding.role))?.iter().chain(added))
     }
 }

@@ -27,6 +27,13 @@ impl Role {
             |role| metadata::label(object, &format!("rbac.authorization.k8s.io/aggregate-to-{role}")) == Some("true");
         Self { rules: Rule::list(&object["rules"]), aggregates_to: AGGREGATED.into_iter().position(adds_to) }
     }
+
+    /// An estimate of the memory that it takes in a policy.
+    pub(crate) fn bytes(&self) -> usize {
+        let lists =
+            self.rules.iter().flat_map(|rule| [&rule.verbs, &rule.groups, &rule.resources, &rule.names, &rule.paths]);
+        160 + self.rules.len() * size_of::<Rule>() + lists.flatten().map(|text| 40 + text.len()).sum::<usize>()
+    }
 }
 
 /// A RoleBinding, or a ClusterRoleBinding.
@@ -81,6 +88,12 @@ impl RoleBinding {
             users,
             groups,
         }
+    }
+
+    /// An estimate of the memory that it takes in a policy, with the index of its subjects.
+    pub(crate) fn bytes(&self) -> usize {
+        let subjects = self.subjects().map(|(_, name)| 288 + 2 * name.len());
+        224 + self.name.len() + self.role.len() + subjects.sum::<usize>()
     }
 
     /// Whether the binding applies in a namespace. The empty namespace is the cluster scope.

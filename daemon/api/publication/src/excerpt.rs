@@ -1,8 +1,9 @@
 //! Selects the published objects and their published fields.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::export::SELECTING_CLAIMS;
 use hanse_schema::metadata;
 use hanse_schema::value::items;
@@ -63,6 +64,17 @@ pub const EXTRA: &str = "extra.apis.kcp.io/";
 /// The resource, if this version knows it as published.
 pub fn published(resource: &str) -> Option<&'static str> {
     PUBLISHED.iter().copied().find(|known| *known == resource)
+}
+
+/// The keys of the [`DECIDING`] objects of a logical cluster whose excerpts may have changed after a revision; `None`
+/// if any may have.
+pub(crate) fn changed_since<'a>(state: &'a State, cluster: &ClusterId, known: Revision) -> Option<BTreeSet<&'a Key>> {
+    let keys = state.changed_keys(&DECIDING.map(|resource| scope(resource, Some(cluster))), known)?;
+    // The first export and the last change what is published of every role.
+    let exports = scope(EXPORTS, Some(cluster));
+    let has_turned = keys.iter().any(|key| exports.contains(key))
+        && (state.count_at(&exports, known)? == 0) != (state.count(&exports) == 0);
+    (!has_turned).then_some(keys)
 }
 
 /// All objects of a resource, in one logical cluster or in the group.

@@ -26,6 +26,9 @@ pub enum PublicationRequest {
         cluster: ClusterId,
         /// The revision of the objects that the sender has cached.
         known: Option<Revision>,
+        /// Whether the sender accepts a page with only the changes since `known`. Older versions ignore it.
+        #[serde(default)]
+        partial: bool,
     },
     /// Requests a page of all publications, after a resource, a logical cluster and a name.
     List {
@@ -105,6 +108,9 @@ pub struct Page {
     /// The group to ask instead, in response to [`PublicationRequest::Cluster`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heir: Option<GroupId>,
+    /// Whether a response to [`PublicationRequest::Cluster`] has only the changes since the known revision.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
 }
 
 /// One published object, or its removal.
@@ -113,7 +119,8 @@ pub struct Item {
     /// The storage name of the object's resource.
     pub resource: String,
     pub(crate) cluster: ClusterId,
-    pub(crate) name: String,
+    /// The object's name, or `<namespace>/<name>`.
+    pub name: String,
     /// `None`: nothing is published under this name.
     #[serde(deserialize_with = "alone")]
     pub object: Option<Value>,

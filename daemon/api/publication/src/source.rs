@@ -53,8 +53,8 @@ pub async fn respond(
 
 async fn page(home: &dyn Home, crds: &CrdCache, index: &SourceIndex, question: &[u8]) -> Result<Page, ApiError> {
     match serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))? {
-        PublicationRequest::Cluster { cluster, known } => {
-            of_cluster(crds, &*stay::opened(home, &cluster).await?, &cluster, known)
+        PublicationRequest::Cluster { cluster, known, partial } => {
+            of_cluster(crds, &*stay::opened(home, &cluster).await?, &cluster, known, partial)
         }
         PublicationRequest::List { after, small_bytes, before_rank } => {
             let after = after.map(|(resource, cluster, name)| {
@@ -99,7 +99,13 @@ async fn head(home: &dyn Home, known: Revision, wait: Duration) -> Page {
     Page { revision: newest(&home.read_local()), ..Page::default() }
 }
 
-fn of_cluster(crds: &CrdCache, state: &State, cluster: &ClusterId, known: Option<Revision>) -> Result<Page, ApiError> {
+fn of_cluster(
+    crds: &CrdCache,
+    state: &State,
+    cluster: &ClusterId,
+    known: Option<Revision>,
+    partial: bool,
+) -> Result<Page, ApiError> {
     if stay::is_away(state, cluster) {
         return match state.home_of(cluster).filter(|home| *home != state.group()) {
             Some(heir) => Ok(Page { heir: Some(heir.clone()), ..Page::default() }),
@@ -110,12 +116,15 @@ fn of_cluster(crds: &CrdCache, state: &State, cluster: &ClusterId, known: Option
     if known == Some(revision) {
         return Ok(Page { revision, ..Page::default() });
     }
-    let scopes = DECIDING.map(|resource| scope(resource, Some(cluster)));
-    let keys = scopes.iter().flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
+    let known = known.filter(|known| partial && *known < revision);
+    let changed = known.and_then(|known| crate::excerpt::changed_since(state, cluster, known));
+    let (scopes, partial) = (DECIDING.map(|resource| scope(resource, Some(cluster))), changed.is_some());
+    let all = scopes.iter().filter(|_| !partial).flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
+    let keys = all.chain(changed.unwrap_or_default());
     let pages = Pages { crds, state, index: &Index::default(), small_bytes: None };
     match pages.filled(keys, usize::MAX, RESPONSE_BYTES_MAX) {
         Page { more: true, .. } => Err(ApiError::TooLarge(format!("{cluster} publishes more than one answer holds"))),
-        page => Ok(Page { revision, ..page }),
+        page => Ok(Page { revision, partial, ..page }),
     }
 }
 
