@@ -118,7 +118,9 @@ async fn route_non_resource(
     permit: &Permit,
 ) -> Result<Response, ApiError> {
     match (&authenticated.request.kind, permit.target()) {
-        (RequestKind::MyWorkspaces, _) => Box::pin(access_pages::my_workspaces(services, &authenticated.user)).await,
+        (RequestKind::MyWorkspaces, _) => {
+            Box::pin(access_pages::my_workspaces(services, &authenticated.user, &authenticated.request.query)).await
+        }
         (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
         (RequestKind::Top, RouteTarget::Here(located)) => {
             Box::pin(crate::top::respond(services, &authenticated.request, &located.cluster)).await

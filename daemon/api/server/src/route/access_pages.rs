@@ -13,14 +13,15 @@ use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{Rights, grants};
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::rule::{Action, RBAC};
+use hanse_api_authz::subjects::may_have_rights_anywhere;
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
-use hanse_api_http::federation::locate::root;
+use hanse_api_http::query::Query;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::workspace_type::region_urls;
-use hanse_api_publication::copy;
+use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::{EXPORTS, scope};
 use hanse_api_publication::lag::GRACE;
 
@@ -29,36 +30,76 @@ const SLICE: usize = 64;
 
 /// Lists the workspaces that the user may enter, from this region's state and copies. `incomplete` names the regions
 /// whose copy is too old or lagging.
-pub(super) async fn my_workspaces(services: &Services, user: &User) -> Result<Response, ApiError> {
+///
+/// Pages follow the ids, so a rename or a move between two pages neither hides nor repeats a workspace. The continue
+/// token is the last id of a page.
+pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Query) -> Result<Response, ApiError> {
+    let limit = query.number("limit")?.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| *limit > 0);
+    let mut after = match query.text("continue") {
+        "" => None,
+        token => Some(ClusterId::new(token).or(Err(ApiError::BadRequest(
+            "the continue token is not valid: give metadata.continue of the previous page".to_owned(),
+        )))?),
+    };
     let state = services.federation.local().read_linearizable().await?;
     let incomplete = too_old(services, &state, user);
-    let ids: Vec<ClusterId> = state.tree().iter().map(|(id, _)| id.clone()).chain([root()]).collect();
-    let mut found = BTreeSet::new();
-    for slice in ids.chunks(SLICE) {
-        for id in slice {
+    let mut found = Vec::new();
+    while limit.is_none_or(|limit| found.len() <= limit) {
+        let mut slice = services.policies.candidates(&state, user, after.as_ref(), SLICE).await;
+        for id in &slice {
             let Some(group) = state.home_of(id).filter(|group| !incomplete.contains(*group)) else { continue };
             if user.is_administrator() || Rights::of(user, &services.policies.held(&state, id)).may_enter() {
-                found.insert((state.tree().path(id).unwrap_or_else(|| id.to_string()), id, group));
+                found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
             }
         }
+        if slice.len() < SLICE {
+            break;
+        }
+        after = slice.pop();
         tokio::task::yield_now().await;
     }
-    let items: Vec<_> =
+    let mut page = json!({"items": [], "incomplete": incomplete});
+    if let Some(limit) = limit {
+        page["metadata"] = if found.len() > limit { json!({"continue": found[limit - 1].1}) } else { json!({}) };
+        found.truncate(limit);
+    }
+    found.sort_unstable();
+    page["items"] =
         found.iter().map(|(path, id, group)| json!({"path": path, "cluster": id, "region": group})).collect();
-    Ok(json_page(json!({"items": items, "incomplete": incomplete}).to_string().into()))
+    Ok(json_page(page.to_string().into()))
 }
 
-/// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list.
+/// The logical clusters that may have an export on which the user has rights.
+async fn providers(services: &Services, state: &State, user: &User) -> Vec<ClusterId> {
+    if !may_have_rights_anywhere(user) {
+        return services.policies.candidates(state, user, None, usize::MAX).await;
+    }
+    let mut found = BTreeSet::new();
+    for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
+        for (key, _) in state.list(&all, None) {
+            tokio::task::coop::consume_budget().await;
+            found.extend(ClusterId::new(copy::original(key).1).ok());
+        }
+    }
+    found.into_iter().collect()
+}
+
+/// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list. It has no pages.
 pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Response, ApiError> {
     let state = services.federation.local().read_linearizable().await?;
     let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
     let mut found = BTreeMap::new();
-    for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
-        for (key, _) in state.list(&all, None) {
+    for id in providers(services, &state, user).await {
+        tokio::task::coop::consume_budget().await;
+        let Some(group) = state.home_of(&id).filter(|group| !incomplete.contains(*group)) else { continue };
+        let exports = Origin::of(&state, &id).scope(EXPORTS);
+        if state.count(&exports) == 0 {
+            continue;
+        }
+        let policy = services.policies.held(&state, &id);
+        for (key, _) in state.list(&exports, None) {
             tokio::task::coop::consume_budget().await;
-            let Ok(id) = ClusterId::new(copy::original(key).1) else { continue };
-            let Some(group) = state.home_of(&id).filter(|group| !incomplete.contains(*group)) else { continue };
-            let (policy, name) = (services.policies.held(&state, &id), key.name());
+            let name = key.name();
             let content = Action { verb: "list", subresource: "content", ..Action::bind(name) };
             let [binds, serves] = [Action::bind(name), content].map(|action| Rights::of(user, &policy).grant(&action));
             let Some(export) = policy.object(EXPORTS, name).filter(|_| binds || serves) else { continue };

@@ -7,6 +7,7 @@ mod fixture;
 mod hook;
 
 mod access;
+mod access_growth;
 mod access_table;
 mod audit;
 mod away;
