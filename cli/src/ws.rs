@@ -19,6 +19,8 @@ use crate::workspace_path::{WORKSPACES, join, resolve};
 
 const CURRENT: &str = "workspace.kcp.io/current";
 const PREVIOUS: &str = "workspace.kcp.io/previous";
+/// The number of workspaces that one request asks for.
+const PAGE_ITEMS: usize = 2_000;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -101,7 +103,7 @@ impl Survives {
 }
 
 /// The response of `/access/workspaces`.
-#[derive(Deserialize, Serialize)]
+#[derive(Default, Deserialize, Serialize)]
 struct Mine {
     items: Vec<Entry>,
     incomplete: Vec<String>,
@@ -189,9 +191,30 @@ fn shown(context: &Context, as_json: bool) -> String {
     }
 }
 
+/// The id of a workspace that the user may enter.
+pub(crate) fn entered_cluster(kube: &Kube, path: &str) -> Result<Option<String>, ClientError> {
+    Ok(Mine::of(kube)?.items.into_iter().find(|entry| entry.path == path).map(|entry| entry.cluster))
+}
+
 impl Mine {
+    /// Reads all pages.
     fn of(kube: &Kube) -> Result<Self, ClientError> {
-        read(&kube.get("/access/workspaces")?)
+        let (mut all, mut token) = (Self::default(), String::new());
+        loop {
+            let page = kube.get(&format!("/access/workspaces?limit={PAGE_ITEMS}&continue={token}"))?;
+            let mut mine: Self = read(&page)?;
+            // An older daemon ignores both parameters, and sends everything.
+            if page["metadata"].is_null() {
+                return Ok(mine);
+            }
+            all.items.append(&mut mine.items);
+            all.incomplete.append(&mut mine.incomplete);
+            let Some(next) = page["metadata"]["continue"].as_str() else { break };
+            next.clone_into(&mut token);
+        }
+        all.incomplete.sort();
+        all.incomplete.dedup();
+        Ok(all)
     }
 
     /// Replaces a leading logical cluster id in a path by that workspace's absolute path.

@@ -8,6 +8,7 @@ use super::catalog::{self, APIS, explained, is_well_named, problems, resource_na
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
 use crate::output;
+use crate::ws::entered_cluster;
 
 #[derive(Debug, Args)]
 pub(super) struct Bind {
@@ -125,12 +126,6 @@ fn reference(binding: &Value) -> &Value {
 /// The id of the logical cluster whose export a binding serves.
 fn provider_of(binding: &Value) -> &str {
     text(&binding["status"]["apiExportClusterName"])
-}
-
-/// The id of a workspace that the user may enter.
-fn entered_cluster(kube: &Kube, path: &str) -> Result<Option<String>, ClientError> {
-    let all = kube.get("/access/workspaces")?;
-    Ok(items(&all["items"]).iter().find(|entry| entry["path"] == path).map(|entry| text(&entry["cluster"]).to_owned()))
 }
 
 /// Builds the error for a binding that matches only by the path that it was created with. `is_taken`: another workspace
