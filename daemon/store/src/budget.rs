@@ -6,11 +6,12 @@
 //!
 //! Other regions' use of a subtree counts as far as their [reports](report) have arrived.
 //!
-//! Reading order: `limits`, [`tally`], [`report`], `demand`.
+//! Reading order: `limits`, [`tally`], [`report`], [`review`], `demand`.
 
 mod demand;
 mod limits;
 pub mod report;
+pub mod review;
 pub mod tally;
 
 use std::fmt;

@@ -61,6 +61,11 @@ pub fn unchanged(state: &State, key: &Key) -> Precondition {
     }
 }
 
-fn cluster() -> ClusterId {
+/// The logical cluster that holds the records.
+///
+/// # Panics
+/// Never: its id is a constant.
+#[must_use]
+pub fn cluster() -> ClusterId {
     ClusterId::new("system:records").expect("a constant that follows the grammar")
 }
