@@ -13,6 +13,7 @@ use hanse_api_server::api::Api;
 use hanse_api_server::config::ApiConfig;
 use hanse_api_server::health::Check;
 use hanse_api_workspace::adoption::Adopter;
+use hanse_api_workspace::reports::Reporter;
 use hanse_base::clock::Clock;
 use hanse_base::random::Random;
 use hanse_controllers::controller_metrics::ControllerMetrics;
@@ -306,6 +307,8 @@ impl Node {
         work.spawn_boxed(runner.clone().run(move || api.move_reconciler()));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.migration_reconciler()));
+        let (home, clock, budgets) = (Arc::clone(&self.home), Arc::clone(&self.clock), self.config.workspaces.budgets);
+        work.spawn_boxed(runner.clone().run(move || Reporter::new(Arc::clone(&home), Arc::clone(&clock), budgets)));
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),

@@ -8,6 +8,7 @@ mod anew;
 mod audit;
 mod away;
 mod backup;
+mod budget_regions;
 mod clients;
 mod crash;
 mod crds;

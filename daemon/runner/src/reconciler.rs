@@ -36,10 +36,12 @@ pub enum ReconcilerName {
     Moves,
     /// LogicalClusterMigrations.
     Migrations,
+    /// The reports of what subtrees use in this region.
+    Reports,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Controllers,
         Self::Exports,
         Self::Mounts,
@@ -48,6 +50,7 @@ impl ReconcilerName {
         Self::Adoption,
         Self::Moves,
         Self::Migrations,
+        Self::Reports,
     ];
 
     pub(crate) fn as_str(self) -> &'static str {
@@ -60,6 +63,7 @@ impl ReconcilerName {
             Self::Adoption => "adoption",
             Self::Moves => "moves",
             Self::Migrations => "migrations",
+            Self::Reports => "reports",
         }
     }
 }

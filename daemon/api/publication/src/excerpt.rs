@@ -51,6 +51,7 @@ pub(crate) const OF_PROVIDERS: [&str; 7] = [
 /// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
 pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
     let mut all = [&DECIDING[..], &OF_PROVIDERS, &[SCHEMAS, CONVERSIONS, AGENTS, MOUNTS]].concat();
+    all.push(hanse_store::budget::report::RESOURCE);
     all.sort_unstable();
     all
 });

@@ -22,7 +22,7 @@
 //!
 //! [`system_objects`] has the reconciler for Shards and built-in types. `hanse_runner` runs it while this daemon leads,
 //! and retries a failed step. [`adoption`] has the one for the workspaces of removed regions, and [`handover`] the one
-//! for moves between regions.
+//! for moves between regions. [`reports`] tells the other regions what subtrees use here.
 //!
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
@@ -34,6 +34,7 @@ pub mod adoption;
 pub mod content;
 pub mod distrust;
 pub mod handover;
+pub mod reports;
 pub mod restore;
 pub mod survival;
 pub mod system_objects;

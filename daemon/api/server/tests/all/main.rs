@@ -12,6 +12,7 @@ mod access_table;
 mod audit;
 mod away;
 mod budgets;
+mod budget_reports;
 mod content;
 mod crds;
 mod delete;
