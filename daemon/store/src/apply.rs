@@ -3,6 +3,7 @@
 //!
 //! Deterministic: the result depends only on the state and the transaction.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -237,7 +238,7 @@ impl State {
     /// The refusal that a transaction with these preconditions would get.
     pub fn rehearse(&self, preconditions: &[Precondition]) -> Result<(), Refusal> {
         preconditions.iter().try_for_each(|precondition| {
-            self.expect(precondition).map_err(|refusal| self.with_whole_quota(refusal, preconditions))
+            self.expect(precondition).map_err(|refusal| self.with_whole_quota(refusal, precondition, preconditions))
         })
     }
 
@@ -283,10 +284,12 @@ impl State {
                     None => Ok(()),
                 }
             }
-            Precondition::CountBelow { quota, .. } => match self.exceeded(precondition) {
-                Some(exceeded) => Err(Refusal::OverQuota { quota: quota.clone(), exceeded: vec![exceeded] }),
-                None => Ok(()),
-            },
+            Precondition::CountBelow { quota, .. } | Precondition::ClusterCountBelow { quota, .. } => {
+                match self.exceeded(precondition) {
+                    Some(exceeded) => Err(Refusal::OverQuota { quota: quota.clone(), exceeded: vec![exceeded] }),
+                    None => Ok(()),
+                }
+            }
             Precondition::ResourceUnchanged { cluster, resource, since } => {
                 let current = self.last_change(cluster, resource);
                 if current > *since { Err(Refusal::Changed { current: current.0 }) } else { Ok(()) }
@@ -309,23 +312,31 @@ impl State {
         }
     }
 
-    /// The quota item that one more object would exceed. `None` if there is none, or if the precondition is not
-    /// `CountBelow`.
+    /// The quota item that one more object would exceed. `None` if there is none, or if the precondition is no quota.
     fn exceeded(&self, precondition: &Precondition) -> Option<Exceeded> {
-        let Precondition::CountBelow { cluster, namespace, resource, limit, item, .. } = precondition else {
-            return None;
+        let (cluster, namespace, resource, limit, item) = match precondition {
+            Precondition::CountBelow { cluster, namespace, resource, limit, item, .. } => {
+                (cluster, Some(namespace.clone()), resource, *limit, item)
+            }
+            Precondition::ClusterCountBelow { cluster, resource, limit, item, .. } => {
+                (cluster, None, resource, *limit, item)
+            }
+            _ => return None,
         };
-        let (cluster, namespace) = (Some(cluster.clone()), Some(namespace.clone()));
-        let used = self.count(&Scope { resource: resource.clone(), cluster, namespace });
-        (used >= *limit).then(|| Exceeded { item: item.clone(), used, limit: *limit })
+        let used = self.count(&Scope { resource: resource.clone(), cluster: Some(cluster.clone()), namespace });
+        (used >= limit).then(|| Exceeded { item: item.clone(), used, limit })
     }
 
-    /// Extends a quota refusal to all exceeded items of the same quota.
-    fn with_whole_quota(&self, refusal: Refusal, preconditions: &[Precondition]) -> Refusal {
+    /// Extends a quota refusal to all exceeded items of the same quota. A namespace's quota and the workspace's may have
+    /// the same name.
+    fn with_whole_quota(&self, refusal: Refusal, failed: &Precondition, preconditions: &[Precondition]) -> Refusal {
         let Refusal::OverQuota { quota, .. } = refusal else { return refusal };
-        let same = preconditions
-            .iter()
-            .filter(|other| matches!(other, Precondition::CountBelow { quota: name, .. } if *name == quota));
+        let same = preconditions.iter().filter(|other| match other {
+            Precondition::CountBelow { quota: name, .. } | Precondition::ClusterCountBelow { quota: name, .. } => {
+                *name == quota && discriminant(*other) == discriminant(failed)
+            }
+            _ => false,
+        });
         let mut exceeded: Vec<Exceeded> = same.filter_map(|precondition| self.exceeded(precondition)).collect();
         exceeded.sort();
         exceeded.dedup();

@@ -79,7 +79,9 @@ impl Txn {
             Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
             _ => format::FIRST,
         };
-        let is_newer = |precondition: &Precondition| matches!(precondition, Precondition::WithinBudget(_));
+        let is_newer = |precondition: &Precondition| {
+            matches!(precondition, Precondition::WithinBudget(_) | Precondition::ClusterCountBelow { .. })
+        };
         let least = if self.preconditions.iter().any(is_newer) { format::WITH_BUDGETS } else { format::FIRST };
         self.operations.iter().map(of).fold(least, u8::max)
     }
@@ -143,6 +145,20 @@ pub enum Precondition {
     /// [`format::WITH_BUDGETS`]. [`State::rehearse`](crate::state::State::rehearse) does not see the operations, and
     /// skips it.
     WithinBudget(Limits),
+    /// As [`Precondition::CountBelow`], for the objects of a resource in the whole logical cluster, which need not be at
+    /// home here if they are Workspaces. Since [`format::WITH_BUDGETS`].
+    ClusterCountBelow {
+        /// The logical cluster.
+        cluster: ClusterId,
+        /// The group-resource to count.
+        resource: String,
+        /// The number of objects that the quota allows, the new one included.
+        limit: u64,
+        /// The quota's name, for the message.
+        quota: String,
+        /// The quota's name for the resource, for the message.
+        item: String,
+    },
 }
 
 /// One step of a transaction.
