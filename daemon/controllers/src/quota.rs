@@ -8,6 +8,7 @@ use hanse_base::id::ClusterId;
 use hanse_schema::export::shown_name;
 use hanse_schema::kind::Subresource;
 use hanse_schema::quantity::Quantity;
+use hanse_schema::quota::{ADMIN_NAMESPACE, is_cluster_scoped};
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
@@ -40,15 +41,21 @@ const UNUSED: [&str; 11] = [
     "services.nodeports",
 ];
 
-/// Maps a store event to the item of the namespace whose quota usage it may have changed.
-pub(crate) fn triggered(state: &State, event: &Event) -> Option<Item> {
-    let key = &event.key;
-    let counts = event.kind != EventKind::Modified || key.resource() == RESOURCE_QUOTAS;
-    if !counts || key.namespace().is_empty() || state.count(&quotas(None)) == 0 {
-        return None;
+/// Maps a store event to the items of the namespaces whose quota usage it may have changed: its own, and the one that
+/// has the quotas of the whole workspace.
+pub(crate) fn triggered(state: &State, event: &Event) -> Vec<Item> {
+    let (key, changes_number) = (&event.key, event.kind != EventKind::Modified);
+    let counts = changes_number || key.resource() == RESOURCE_QUOTAS;
+    if !counts || state.count(&quotas(None)) == 0 {
+        return Vec::new();
     }
-    let place = (key.cluster(), key.namespace());
-    (state.count(&quotas(Some(&place))) > 0).then(|| Item::Quotas(place.0, place.1.to_owned()))
+    let own = Some(key.namespace()).filter(|namespace| !namespace.is_empty());
+    let of_workspace = Some(ADMIN_NAMESPACE).filter(|namespace| changes_number && own != Some(*namespace));
+    let places = own.into_iter().chain(of_workspace).map(|namespace| (key.cluster(), namespace));
+    places
+        .filter(|place| state.count(&quotas(Some(place))) > 0)
+        .map(|(cluster, namespace)| Item::Quotas(cluster, namespace.to_owned()))
+        .collect()
 }
 
 /// The next step for the quotas of a namespace.
@@ -86,6 +93,7 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
     let list = |path: &str| quota.pointer(path).and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     // Scopes select pods only, so a scoped quota counts nothing.
     let scoped = list("/spec/scopes") || list("/spec/scopeSelector/matchExpressions");
+    let namespace = (!is_cluster_scoped(place.1, quota)).then_some(place.1);
     let mut used = Map::new();
     for item in hard.keys() {
         let number = match resource_of(item) {
@@ -93,7 +101,7 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
             Some(resource) => {
                 let resource =
                     state.cluster_resources(&place.0).find(|stored| shown_name(stored) == resource).unwrap_or(resource);
-                let (cluster, namespace) = (Some(place.0.clone()), Some(place.1.to_owned()));
+                let (cluster, namespace) = (Some(place.0.clone()), namespace.map(str::to_owned));
                 state.count(&Scope { resource: resource.to_owned(), cluster, namespace })
             }
             None if UNUSED.contains(&item.as_str()) || item.contains("requests.storage") => 0,

@@ -32,7 +32,7 @@ mod kcp_rules;
 mod matching;
 mod permission;
 mod policy;
-mod quota;
+pub mod quota;
 mod reinvocation;
 pub mod reserved_keys;
 pub mod review;
@@ -172,13 +172,15 @@ impl Admission {
             return Err(ApiError::invalid(&context.kind.group, &context.kind.kind, name, causes));
         }
         let mut warnings = Warnings::of(context);
-        if let Some(why) = kcp_rules::warning(context, &operation.object) {
+        if let Some(why) =
+            kcp_rules::warning(context, &operation.object).or_else(|| quota::warning(context, &operation.object))
+        {
             warnings.warn(why);
         }
         for origin in origins(context, &state, &VALIDATING) {
             Box::pin(self.ask_to_allow(context, origin, operation, &state, &mut warnings)).await?;
         }
-        Ok((warnings.into_warnings(), quota::preconditions(context, operation, &state)))
+        Ok((warnings.into_warnings(), quota::preconditions(context, operation, &state)?))
     }
 
     async fn ask_to_allow(

@@ -18,7 +18,7 @@ pub fn is_reserved(user: &User, key: &str) -> bool {
 
 /// Whether the key is in one of kcp's domains, and means something to a server.
 pub fn is_system_key(key: &str) -> bool {
-    [&OF_HANSE[..], &OF_KCP, &OF_ADMINISTRATORS, &OPEN, &IDLE_ANNOTATIONS].iter().any(|keys| is_among(key, keys))
+    [&OF_HANSE[..], &OF_KCP, &OF_ADMINISTRATORS, &OPEN].iter().any(|keys| is_among(key, keys))
         || key.split_once('/').is_some_and(|(domain, _)| domain == PRESERVED)
 }
 
@@ -73,11 +73,12 @@ const OF_ADMINISTRATORS: [&str; 4] = [
     "internal.kcp.io/inactive",
 ];
 /// Keys that users may send. The server overwrites them, checks them elsewhere, or treats them as the user's setting.
-const OPEN: [&str; 10] = [
+const OPEN: [&str; 11] = [
     "apiexports.apis.kcp.io/skip-endpointslice",
     "apis.v1alpha2.kcp.io/",
     "authorization.kcp.io/required-groups",
     "claimed.internal.apis.kcp.io/",
+    "experimental.quota.kcp.io/cluster-scoped",
     "experimental.tenancy.kcp.io/is-mount",
     "experimental.tenancy.kcp.io/owner",
     "extra.apis.kcp.io/",
@@ -85,5 +86,3 @@ const OPEN: [&str; 10] = [
     "kcp.io/cluster",
     "kcp.io/path",
 ];
-/// kcp annotations that Hanse does not implement. Users may remove existing ones, but not set them.
-pub(super) const IDLE_ANNOTATIONS: [&str; 1] = ["experimental.quota.kcp.io/cluster-scoped"];

@@ -8,7 +8,7 @@ use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
 use crate::kcp_rules;
-use crate::reserved_keys::{IDLE_ANNOTATIONS, is_reserved};
+use crate::reserved_keys::is_reserved;
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_http::status::{ApiError, Cause, Subject};
@@ -170,16 +170,11 @@ pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) ->
     may_change_metadata(context.user, object, old).map_err(|why| ApiError::forbidden(subject(), why))
 }
 
-/// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys). An annotation that
-/// works in kcp but not here is rejected for every user, because a user who sets it relies on its effect.
+/// kcp's admission plugin ReservedMetadata, for the keys of [`reserved_keys`](super::reserved_keys).
 fn may_change_metadata(user: &User, object: &Value, old: Option<&Value>) -> Result<(), String> {
     let quote = hanse_schema::cause::quote;
     let (annotations, labels) = (metadata::annotations, metadata::labels);
     let (new, stored) = (annotations(object), old.and_then(annotations));
-    let idle = |key: &str| IDLE_ANNOTATIONS.contains(&key) && new.is_some_and(|new| new.contains_key(key));
-    if let Some(key) = changed(new, stored, idle) {
-        return Err(format!("this version of Hanse does not have what the annotation {} asks for", quote(key)));
-    }
     if user.is_master() {
         return Ok(());
     }
@@ -244,6 +239,7 @@ mod tests {
             "kcp.io/path",
             "kcp.io/cluster",
             "claimed.internal.apis.kcp.io/x",
+            "experimental.quota.kcp.io/cluster-scoped",
             "experimental.tenancy.kcp.io/is-mount",
             "extra.apis.kcp.io/x",
             "notkcp.io/x",
@@ -273,22 +269,6 @@ mod tests {
             for map in ["labels", "annotations"] {
                 assert_eq!(may("team", &json!({"metadata": {map: {key: "x"}}}), None).is_ok(), is_users, "{key}");
             }
-        }
-    }
-
-    #[test]
-    fn nobody_sets_an_annotation_that_would_do_nothing() {
-        let with =
-            |value: &str| json!({"metadata": {"annotations": {"experimental.quota.kcp.io/cluster-scoped": value}}});
-        for group in ["system:masters", "system:kcp:admin", "team"] {
-            let why = may(group, &with("true"), None).unwrap_err();
-            assert_eq!(
-                why,
-                r#"this version of Hanse does not have what the annotation "experimental.quota.kcp.io/cluster-scoped" asks for"#
-            );
-            assert!(may(group, &with("true"), Some(&with("false"))).is_err());
-            assert!(may(group, &with("true"), Some(&with("true"))).is_ok(), "where it stands it stays");
-            assert!(may(group, &json!({}), Some(&with("true"))).is_ok());
         }
     }
 }

@@ -8,7 +8,7 @@ use hanse_base::id::ClusterId;
 use hanse_schema::kind::Subresource;
 use hanse_schema::kinds::by_plural;
 use hanse_schema::metadata;
-use hanse_store::txn::NewWorkspace;
+use hanse_store::txn::{NewWorkspace, Precondition};
 use http::{HeaderMap, Method};
 use serde_json::{Map, Value, json};
 
@@ -35,14 +35,15 @@ use hanse_api_verbs::write::Desired;
 const MAPS: [&str; 2] = ["labels", "annotations"];
 
 /// Runs the user-owned fields of a Workspace through the write path as a CREATE in the parent, and adopts the resulting
-/// labels and annotations. Returns texts for `Warning` headers.
+/// labels and annotations. Returns texts for `Warning` headers, and the preconditions of the parent's quotas if the
+/// workspace comes from another parent than the request's.
 pub(super) async fn admit(
     call: &Call<'_>,
     sender: &Sender<'_>,
     options: &WriteOptions,
     (parent, name): (&ClusterId, &str),
     object: &mut Value,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<(Vec<String>, Vec<Precondition>), ApiError> {
     let mut new =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": {"name": name}, "spec": {}});
     for map in MAPS {
@@ -59,7 +60,9 @@ pub(super) async fn admit(
     let path = ResourcePath { name: None, subresource: None, ..call.path.clone() };
     let below = Call { context: call.at(parent, &path), admission: call.admission };
     let desired = Desired { object: new, managed: true, warnings: Vec::new() };
-    let (admitted, warnings) = RowWrite::begin(&below, sender, options, None, desired).await?.finish().await?;
+    let row = RowWrite::begin(&below, sender, options, None, desired).await?;
+    let quotas = if call.cluster == Some(parent) { Vec::new() } else { row.quotas().await? };
+    let (admitted, warnings) = row.finish().await?;
     for map in MAPS {
         let of_system = entries(object, map).filter(|(key, _)| is_system_key(key));
         let mut all: Map<_, _> =
@@ -69,7 +72,7 @@ pub(super) async fn admit(
             metadata::set_field(metadata, map, all.into());
         }
     }
-    Ok(warnings)
+    Ok((warnings, quotas))
 }
 
 fn entries<'a>(object: &'a Value, map: &str) -> impl Iterator<Item = (String, Value)> + use<'a> {

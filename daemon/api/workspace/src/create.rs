@@ -188,8 +188,9 @@ async fn here(
         let inherited = inherited.as_ref().map_err(ApiError::clone)?;
         budget::admit(call, (parent, metadata::name(row.write.object())), row.write.object(), row.write.old()).await?;
         row.approve().await?;
+        let quotas = row.quotas().await?;
         let object = if generated { row.write.object().clone() } else { row.write.object_mut().take() };
-        match make(call, object, inherited, (parent, id), options.dry_run).await {
+        match make(call, object, inherited, (parent, id), quotas, options.dry_run).await {
             Err(ApiError::AlreadyExists(_)) if generated => {}
             Err(failure) => return Err(failure),
             Ok(bytes) => {
@@ -209,6 +210,7 @@ pub(super) async fn make(
     mut object: Value,
     inherited: &Inheritance,
     (parent, id): (&ClusterId, &ClusterId),
+    quotas: Vec<Precondition>,
     dry_run: bool,
 ) -> Result<Bytes, ApiError> {
     let (bindings, are_bound) = defaults::first(call, id, &inherited.exports).await?;
@@ -240,6 +242,7 @@ pub(super) async fn make(
     };
     // A home is asked for in `root`, and only the group that serves `root` may take its id.
     preconditions.extend(call.cluster.filter(|asked| *asked != parent).cloned().map(Precondition::ClusterHome));
+    preconditions.extend(quotas);
     let workspace = NewWorkspace {
         id: id.clone(),
         parent: parent.clone(),

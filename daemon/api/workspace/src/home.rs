@@ -137,7 +137,7 @@ async fn create(call: &Call<'_>, place: (&ClusterId, &ClusterId), name: &str, of
     let mut object: Value =
         json!({"apiVersion": call.kind.api_version(), "kind": call.kind.kind, "metadata": metadata});
     content::inherit(&mut object, &inherited, call.user);
-    match Box::pin(make(call, object, &inherited, place, false)).await {
+    match Box::pin(make(call, object, &inherited, place, Vec::new(), false)).await {
         Ok(_) | Err(ApiError::AlreadyExists(_)) => Ok(()),
         Err(failure) => Err(failure),
     }

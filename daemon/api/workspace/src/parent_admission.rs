@@ -8,12 +8,17 @@ use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
+use hanse_store::format::WITH_BUDGETS;
 use hanse_store::state::State;
+use hanse_store::txn::Precondition;
+use hanse_store::workspace::WORKSPACES;
 use http::StatusCode;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 
 use super::Sender;
+use super::create::refused;
+use hanse_api_admission::quota::{self, Limit};
 use hanse_api_admission::{Admission, Operation};
 use hanse_api_context::Context;
 use hanse_api_http::body::Response;
@@ -57,6 +62,8 @@ pub(super) struct ParentAdmission<'a> {
     elsewhere: Option<GroupId>,
     /// Whether the parent's home was this group when the write began.
     is_local: bool,
+    /// The quotas for children that the parent's home has named.
+    limits: Vec<Limit>,
 }
 
 impl<'a> ParentAdmission<'a> {
@@ -64,7 +71,28 @@ impl<'a> ParentAdmission<'a> {
     pub(super) fn of(call: &'a Call<'a>, sender: &'a Sender<'a>, parent: &'a ClusterId) -> Self {
         let view = call.home.read_local();
         let elsewhere = view.home_of(parent).filter(|home| *home != call.home.group()).cloned();
-        Self { call, sender, parent, elsewhere, is_local: view.home_of(parent) == Some(call.home.group()) }
+        let is_local = view.home_of(parent) == Some(call.home.group());
+        Self { call, sender, parent, elsewhere, is_local, limits: Vec::new() }
+    }
+
+    /// The preconditions that keep one more child within the parent's quotas. Call it after mutating
+    /// admission. Checks them in advance too: a reserved name would block the next attempt, and an older format has no
+    /// such precondition.
+    ///
+    /// # Errors
+    /// A quota is used up.
+    pub(super) async fn quotas(&self, name: &str) -> Result<Vec<Precondition>, ApiError> {
+        let (call, parent, mut state) = (self.call, self.parent, self.call.home.read_local());
+        let limits = if self.is_local { quota::of_children(&state, parent) } else { self.limits.clone() };
+        let quotas: Vec<Precondition> = limits.into_iter().map(|limit| limit.in_cluster(parent, WORKSPACES)).collect();
+        if state.rehearse(&quotas).is_err() {
+            state = call.home.read_linearizable().await?;
+            state.rehearse(&quotas).map_err(|refusal| match state.tree().child(parent, name) {
+                Some(_) => ApiError::AlreadyExists(call.subject(name)),
+                None => refused(call, name, parent, refusal),
+            })?;
+        }
+        Ok(if state.format() >= WITH_BUDGETS { quotas } else { Vec::new() })
     }
 
     /// Checks that local admission has all policies of the parent: this group has only some before and after a move.
@@ -155,6 +183,7 @@ impl<'a> ParentAdmission<'a> {
             let code = status["code"].as_u64().and_then(|code| u16::try_from(code).ok());
             return Err(refusal(code.unwrap_or(StatusCode::FORBIDDEN.as_u16()), status));
         }
+        self.limits = serde_json::from_value(warnings["quotas"].clone()).unwrap_or_default();
         if warnings["concerned"] == false {
             self.elsewhere = None;
             return Ok(None);
@@ -216,11 +245,15 @@ pub(super) async fn respond(call: &Call<'_>, sender: &Sender<'_>, body: &[u8]) -
     }
     let step = if question["step"] == Step::Mutate.as_str() { Step::Mutate } else { Step::Validate };
     let name = question["name"].as_str().unwrap_or_default();
-    let told = match here(call, parent, name, subresource, step, &mut operation).await {
+    let mut told = match here(call, parent, name, subresource, step, &mut operation).await {
         Ok(Some(warnings)) => json!({"concerned": true, "object": operation.object, "warnings": warnings}),
         Ok(None) => json!({"concerned": false}),
         Err(failure) => json!({"refusal": failure.to_json()}),
     };
+    let limits = quota::of_children(&call.home.read_local(), parent);
+    if !limits.is_empty() {
+        told["quotas"] = json!(limits);
+    }
     Ok(json_page(Bytes::from(told.to_string())))
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_store::state::ROOT;
-use hanse_store::txn::Operation;
+use hanse_store::txn::{Operation, Precondition};
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
         let stored = state.get(&key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
         let old = parsed(&stored.bytes())?;
         let (before, deleting) = (content::of_row(&old), stored.deleting());
-        let (object, warnings) = Box::pin(admitted(call, sender, &options, old, (&parent, &new_name))).await?;
+        let (object, warnings, quotas) = Box::pin(admitted(call, sender, &options, old, (&parent, &new_name))).await?;
         // A dry run must not reserve the name at the parent's home, so it relies on this region's state.
         let reserved = dry_run || reserve(call, &state, &parent, &row.id, &new_name).await?;
         let (id, mut version, mut operations) = (row.id.clone(), row.version, Vec::new());
@@ -91,7 +91,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             response::warn(&mut response, &warnings);
             return Ok(response);
         }
-        match submit(call, &key, &row, Charge::Full, vec![], operations).await? {
+        match submit(call, &key, &row, Charge::Full, quotas, operations).await? {
             RowOutcome::Shown(bytes) => {
                 let mut response = form.object(StatusCode::OK, &bytes)?;
                 response.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));
@@ -126,7 +126,7 @@ async fn admitted(
     options: &WriteOptions,
     old: Value,
     place: (&ClusterId, &str),
-) -> Result<(Value, Vec<String>), ApiError> {
+) -> Result<(Value, Vec<String>, Vec<Precondition>), ApiError> {
     // Administrators may reorganize the tree freely. Other users cannot bypass the limits of types with a move.
     if !call.user.is_administrator() && call.cluster != Some(place.0) {
         let mut by_id = old.clone();
@@ -141,10 +141,11 @@ async fn admitted(
     let desired = Desired { object: old.clone(), managed: true, warnings: Vec::new() };
     let (mut object, mut warnings) =
         RowWrite::begin(call, sender, options, Some(old.clone()), desired).await?.finish().await?;
-    warnings.extend(arrival::admit(call, sender, options, place, &mut object).await?);
+    let (told, quotas) = arrival::admit(call, sender, options, place, &mut object).await?;
+    warnings.extend(told);
     budget::admit(call, place, &object, &old).await?;
     warnings.dedup();
-    Ok((object, warnings))
+    Ok((object, warnings, quotas))
 }
 
 /// The new parent, or the current one if the request names none.

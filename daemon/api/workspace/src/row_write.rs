@@ -2,6 +2,7 @@
 //! Creations, changes, moves and restores all use it.
 
 use hanse_schema::{metadata, validate};
+use hanse_store::txn::Precondition;
 use serde_json::Value;
 
 use super::parent_admission::ParentAdmission;
@@ -47,6 +48,11 @@ impl<'a> RowWrite<'a> {
         self.write.warn(warnings);
         self.write.approve().await.map(drop)?;
         self.parent.expect_whole().await
+    }
+
+    /// As [`ParentAdmission::quotas`].
+    pub(super) async fn quotas(&self) -> Result<Vec<Precondition>, ApiError> {
+        self.parent.quotas(metadata::name(self.write.object())).await
     }
 
     /// Validates and approves. Returns the object to commit, and texts for `Warning` headers.

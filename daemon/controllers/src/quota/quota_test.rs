@@ -7,7 +7,7 @@ use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use crate::object::draft;
-use crate::rig_test::{Group, key, object};
+use crate::rig_test::{Group, key, object, workspace};
 use crate::work_queue::WorkQueue;
 
 fn quota(name: &str) -> Key {
@@ -131,4 +131,32 @@ fn a_quota_with_a_scope_counts_nothing_but_pods_and_where_there_is_none_nothing_
     group.delete(&quota("q"));
     group.settle();
     assert_eq!(group.work_queue.due(), None);
+}
+
+#[test]
+fn a_quota_of_the_whole_workspace_follows_all_namespaces_and_cluster_scoped_objects() {
+    let mut group = Group::new();
+    let hard =
+        json!({"count/configmaps": "9", "count/planets.example.com": "9", "count/workspaces.tenancy.kcp.io": "9"});
+    for namespace in ["admin", "a"] {
+        let mut value = object("q", namespace, &[]);
+        value["metadata"]["annotations"] = json!({"experimental.quota.kcp.io/cluster-scoped": "true"});
+        value["spec"] = json!({"hard": hard});
+        group.put(&key("resourcequotas", "root", namespace, "q"), &value);
+    }
+    group.settle();
+    let counts = |group: &mut Group, item: &str| {
+        group.settle();
+        let whole = group.get(&key("resourcequotas", "root", "admin", "q")).unwrap();
+        [whole["status"]["used"][item].clone(), used(group, "q")[item].clone()]
+    };
+    create(&group, "configmaps", 0..2);
+    group.put(&key("configmaps", "root", "b", "elsewhere"), &object("elsewhere", "b", &[]));
+    assert_eq!(counts(&mut group, "count/configmaps"), ["3", "2"]);
+    group.put(&key("planets.example.com", "root", "", "mars"), &object("mars", "", &[]));
+    assert_eq!(counts(&mut group, "count/planets.example.com"), ["1", "0"]);
+    group.create_workspace("child", "root", &workspace());
+    assert_eq!(counts(&mut group, "count/workspaces.tenancy.kcp.io"), ["1", "0"]);
+    group.delete(&key("configmaps", "root", "b", "elsewhere"));
+    assert_eq!(counts(&mut group, "count/configmaps"), ["2", "2"]);
 }

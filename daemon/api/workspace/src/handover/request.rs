@@ -209,7 +209,9 @@ impl MoveRequest<'_> {
             claim: None,
         };
         let call = Call { context, admission };
-        Box::pin(arrival::admit(&call, &self.sender, options, (&parent, key.name()), &mut object)).await
+        Box::pin(arrival::admit(&call, &self.sender, options, (&parent, key.name()), &mut object))
+            .await
+            .map(|(warnings, _)| warnings)
     }
 }
 
