@@ -10,8 +10,10 @@ use hanse_api_authz::policies::{Freshness, RbacCache};
 use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::CLUSTER_ROLE_BINDINGS;
 use hanse_api_publication::stay;
+use hanse_api_workspace::reports::Reporter;
 use hanse_base::id::{ClusterId, Epoch, RegionName, Revision};
 use hanse_runner::reconciler::Reconciler;
+use hanse_store::budget::{Limits, report};
 use hanse_store::format;
 use hanse_store::handover::{Handover, Page, Step};
 use hanse_store::history::HistoryLimits;
@@ -132,6 +134,33 @@ async fn every_region_has_the_access_rules_at_each_step_of_a_move_and_of_the_way
         let state = eu.home.read_local();
         assert_eq!(Origin::of(&state, &world.id).elsewhere.as_ref(), Some(target.home.group()));
         assert_eq!(state.count(&copy::scope(source.home.group(), CLUSTER_ROLE_BINDINGS, Some(&world.id))), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_report_of_a_workspace_moves_with_it() {
+    let world = World::new().await;
+    let (eu, ap, us) = (&world.all[0], &world.all[1], &world.all[2]);
+    let budget = serde_json::json!({"metadata": {"annotations": {"budget.hanse.dev/objects": "32"}}});
+    us.merge(&format!("{WORKSPACES}/globex"), &budget).await.expect(200);
+    let objects = us.home.read_local().tally().own(&world.id).objects;
+    let mut reporters = [ap, us].map(|at| Reporter::new(at.home.clone(), at.clock.clone(), Limits::default()));
+    for (has_moved, expected) in [(false, [0, 1]), (true, [1, 0])] {
+        if has_moved {
+            world.leave(us, ap, 1);
+            world.deliver(us, ap, 1);
+            world.step(ap, us, 1, Step::Open);
+        }
+        synchronize(&world.all);
+        for reporter in &mut reporters {
+            reporter.reconcile().await.unwrap();
+        }
+        publish(&world.all).await;
+        let state = eu.home.read_local();
+        assert_eq!([ap, us].map(|at| state.count(&copy::scope(at.home.group(), report::RESOURCE, None))), expected);
+        for region in &world.all {
+            assert_eq!(region.home.read_local().used(&world.id).objects, objects, "in {}", region.home.group());
+        }
     }
 }
 
