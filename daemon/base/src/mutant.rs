@@ -55,6 +55,7 @@ mutants! {
     OpensUnsettled: "`api`: the target of a move serves, and the source drops, before the target's standby has it.",
     DropsInAnyEpoch: "`store`: the step that drops a parcel takes whatever the group holds of that workspace.",
     HeirNeverBelieved: "`store`: a group goes on believing the row of a former home alone.",
+    AncestorsUnchecked: "`store`: a write must fit the budget of its own workspace only.",
 }
 
 impl Mutant {

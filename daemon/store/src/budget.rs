@@ -17,6 +17,7 @@ pub mod tally;
 use std::fmt;
 
 use hanse_base::id::ClusterId;
+use hanse_base::mutant::Mutant;
 use serde::{Deserialize, Serialize};
 
 pub use self::demand::Demand;
@@ -118,6 +119,9 @@ impl State {
     /// As [`State::expect_budget`].
     pub fn expect_demand(&self, demand: &Demand, defaults: &Limits) -> Result<(), Refusal> {
         for (distance, id) in (0..).zip(self.charged(demand)) {
+            if distance > 0 && Mutant::AncestorsUnchecked.lives() {
+                break;
+            }
             let (limits, used) = (self.limits(id, defaults), self.used(id));
             for measure in Measure::ALL {
                 let (used, requested) = match measure {

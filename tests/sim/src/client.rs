@@ -10,6 +10,7 @@ use crate::message::{Answer, Call, Http};
 use crate::wire::{End, Lost, Wire};
 use crate::world::World;
 
+pub mod budgets;
 pub mod exports;
 pub mod moves;
 pub mod objects;

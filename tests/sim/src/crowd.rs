@@ -1,5 +1,6 @@
 //! All clients of a run, and their histories.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,12 +10,15 @@ use tokio::sync::watch;
 use crate::client::store::{Sent, Told};
 use crate::client::watcher::Stretch;
 use crate::client::workspaces::Made;
-use crate::client::{Seat, exports, moves, objects, store, watcher, workspaces};
+use crate::client::{Seat, budgets, exports, moves, objects, store, watcher, workspaces};
 use crate::dice::Dice;
 use crate::history::{Did, History, Operation};
 use crate::invariants::published::Published;
 use crate::invariants::{Broken, linearizable, watch as watched};
 use crate::world::{World, group_of, region_name};
+
+/// The clients of each region that write against budgets.
+const BUDGET_CLIENTS: usize = 3;
 
 /// The clients' histories, by kind of client.
 #[derive(Default)]
@@ -27,6 +31,7 @@ pub struct Crowd {
     stretches: Vec<Arc<Mutex<Vec<Stretch>>>>,
     made: Arc<Mutex<Made>>,
     published: Arc<Mutex<Published>>,
+    verbs: Arc<Mutex<BTreeMap<&'static str, u64>>>,
 }
 
 impl Crowd {
@@ -55,7 +60,23 @@ impl Crowd {
                 world.client(moves::Client { permit, regions: world.plan.regions.len() }.run());
             }
         }
+        if world.plan.budgets {
+            let (mut dice, regions) =
+                (Dice::new(world.plan.seed).fork("clients with budgets"), world.plan.regions.len());
+            for client in 0..regions * BUDGET_CLIENTS {
+                let (region, verbs) = (client % regions, Arc::clone(&crowd.verbs));
+                let permit =
+                    Seat::new(world, region, number + 1 + regions + client, dice.fork("client"), stop.subscribe());
+                world.client(budgets::Client { permit, region, regions, verbs }.run());
+            }
+        }
         crowd
+    }
+
+    /// The count of each outcome of the writes against budgets.
+    #[must_use]
+    pub fn verbs(&self) -> BTreeMap<&'static str, u64> {
+        self.verbs.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Starts the clients of one region.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+pub mod budget;
 pub mod fence;
 pub mod kept;
 pub mod linearizable;

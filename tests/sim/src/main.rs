@@ -83,6 +83,9 @@ struct RunArguments {
     /// Whether workspaces move between regions, and are restored under their own ids; from 13 on, the seed decides when not given
     #[arg(long)]
     moves: Option<bool>,
+    /// Whether further clients write against small budgets, unless the seed runs tenants or a standby; from 13 on, the seed decides when not given
+    #[arg(long)]
+    budgets: Option<bool>,
     /// Let the first region stand at several sites; overrides --regions and --tenants
     #[arg(long)]
     sites: Option<Layout>,
@@ -110,6 +113,7 @@ impl RunArguments {
             daemons: self.daemons,
             tenants: self.tenants,
             moves: self.moves,
+            budgets: self.budgets,
             layout: self.sites,
             chaos: std::time::Duration::from_secs(self.chaos),
         }
@@ -124,6 +128,7 @@ impl RunArguments {
             ("daemons", number(self.daemons)),
             ("tenants", self.tenants.map(|tenants| tenants.to_string())),
             ("moves", self.moves.map(|moves| moves.to_string())),
+            ("budgets", self.budgets.map(|budgets| budgets.to_string())),
             ("sites", self.sites.and_then(|sites| sites.to_possible_value()).map(|value| value.get_name().to_owned())),
         ];
         options.into_iter().filter_map(|(name, value)| Some([format!("--{name}"), value?])).flatten().collect()
@@ -235,6 +240,9 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         }
         if arguments.moves.is_none() {
             child.args(["--moves", &is_among(&OF_MOVES).to_string()]);
+        }
+        if arguments.budgets.is_none() {
+            child.args(["--budgets", &is_among(&[Mutant::AncestorsUnchecked]).to_string()]);
         }
         let output = child.output().context("run a bug in a process of its own")?;
         let text = String::from_utf8_lossy(&output.stdout);

@@ -14,13 +14,14 @@ use hansed::embed::has_notice;
 use hansed::replica::home::StoreMachine;
 
 use crate::dice::{hash, mix};
-use crate::invariants::Broken;
 use crate::invariants::fence::Takeover;
 use crate::invariants::one_leader::Leaders;
 use crate::invariants::owner::Owners;
 use crate::invariants::same_log::SameLog;
 use crate::invariants::same_state::SameState;
+use crate::invariants::{Broken, budget};
 use crate::machine::Spec;
+use crate::plan::Plan;
 use crate::world::region_name;
 
 /// The observed history of all groups. Clones share it.
@@ -38,6 +39,7 @@ struct Seen {
     /// Stays empty in a run without moves between regions.
     owners: Owners,
     has_moves: bool,
+    has_budgets: bool,
 }
 
 #[derive(Default)]
@@ -48,10 +50,10 @@ struct Group {
 }
 
 impl Observer {
-    /// Creates the observer of a run, with or without moves between regions.
+    /// Creates the observer of a run.
     #[must_use]
-    pub fn new(has_moves: bool) -> Self {
-        Self(Arc::new(Mutex::new(Seen { has_moves, ..Seen::default() })))
+    pub fn new(plan: &Plan) -> Self {
+        Self(Arc::new(Mutex::new(Seen { has_moves: plan.moves, has_budgets: plan.budgets, ..Seen::default() })))
     }
 
     /// Looks at the newest lineages. `look` must not call the observer.
@@ -204,7 +206,8 @@ impl Machine for WatchedMachine {
             true => seen.owners.applied((&self.group, index.0), self.inner.0.state(), (commands, &outcomes)),
             false => Ok(()),
         };
-        if let Err(broken) = log.and(state).and(owners) {
+        let budgets = if seen.has_budgets { budget::check(self.inner.0.state(), commands, &outcomes) } else { Ok(()) };
+        if let Err(broken) = log.and(state).and(owners).and(budgets) {
             seen.broken.get_or_insert(broken);
         }
         drop(seen);

@@ -13,8 +13,8 @@ use crate::wire::{End, Weather};
 /// The time for which a copy stays authoritative while its home is unreachable, in the tenant scenario.
 pub const COPY_AGE_MAX: Duration = Duration::from_secs(12);
 
-/// The first seed that may draw moves between regions. Tests rely on what the seeds below it do.
-const MOVES_FROM: u64 = 13;
+/// The first seed that may draw moves between regions, or budgets. Tests rely on what the seeds below it do.
+const FEATURES_FROM: u64 = 13;
 
 /// The limits of the tenant scenario, low enough that a run reaches them.
 #[must_use]
@@ -33,6 +33,8 @@ pub struct Plan {
     pub tenants: bool,
     /// Whether workspaces move between regions.
     pub moves: bool,
+    /// Whether further clients write against small budgets.
+    pub budgets: bool,
     /// The sites of the first region, if it has several.
     pub layout: Option<Layout>,
     /// The duration of the fault phase.
@@ -80,8 +82,13 @@ impl Plan {
     #[must_use]
     pub fn new(seed: u64, shape: &Shape) -> Self {
         let mut dice = Dice::new(seed).fork("plan");
-        let tenants = shape.tenants.unwrap_or_else(|| Dice::new(seed).fork("tenants").happens(250_000));
-        let moves = shape.moves.unwrap_or_else(|| seed >= MOVES_FROM && Dice::new(seed).fork("moves").happens(300_000));
+        let tenants = shape
+            .tenants
+            .unwrap_or_else(|| shape.budgets != Some(true) && Dice::new(seed).fork("tenants").happens(250_000));
+        let moves =
+            shape.moves.unwrap_or_else(|| seed >= FEATURES_FROM && Dice::new(seed).fork("moves").happens(300_000));
+        let budgets =
+            shape.budgets.unwrap_or_else(|| seed >= FEATURES_FROM && Dice::new(seed).fork("budgets").happens(300_000));
         let counts = if tenants || moves { &[2, 3][..] } else { &[1, 1, 1, 2, 3] };
         let count = shape.regions.unwrap_or_else(|| *dice.pick(counts));
         let daemons = |dice: &mut Dice| if count > 1 { *dice.pick(&[1, 3]) } else { *dice.pick(&[3, 3, 3, 5, 1]) };
@@ -96,6 +103,7 @@ impl Plan {
             regions,
             tenants,
             moves,
+            budgets,
             layout: None,
             chaos: shape.chaos,
             // Long enough for a client that repeatedly calls a daemon that is gone for good.
@@ -123,8 +131,9 @@ impl Plan {
             None => plan,
         };
         plan.moves &= plan.regions.len() > 1;
-        if plan.moves {
-            // The previous release knows no moves.
+        plan.budgets &= !plan.tenants && plan.standby().is_none();
+        if plan.moves || plan.budgets {
+            // An older format has neither.
             plan.older_per_million = 0;
         }
         plan
@@ -158,6 +167,8 @@ pub struct Shape {
     pub tenants: Option<bool>,
     /// Whether workspaces move between regions; drawn when it is left open.
     pub moves: Option<bool>,
+    /// Whether clients write against budgets; drawn when it is left open. Not beside tenants or a standby.
+    pub budgets: Option<bool>,
     /// The sites of the first region; one when it is left open. A layout overrides `regions` and `tenants`.
     pub layout: Option<Layout>,
     /// The duration of the fault phase.
@@ -166,7 +177,15 @@ pub struct Shape {
 
 impl Default for Shape {
     fn default() -> Self {
-        Self { regions: None, daemons: None, tenants: None, moves: None, layout: None, chaos: Duration::from_secs(20) }
+        Self {
+            regions: None,
+            daemons: None,
+            tenants: None,
+            moves: None,
+            budgets: None,
+            layout: None,
+            chaos: Duration::from_secs(20),
+        }
     }
 }
 

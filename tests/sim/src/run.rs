@@ -49,7 +49,7 @@ pub struct Report {
     pub workspaces: (u64, u64),
     /// Objects that consumers of an export created.
     pub served: usize,
-    /// The count of each action or outcome in the scenarios of tenants and sites.
+    /// The count of each action or outcome in the scenarios of tenants, sites and budgets.
     pub verbs: BTreeMap<&'static str, u64>,
 }
 
@@ -79,6 +79,7 @@ pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report>
         };
         *verbs.entry(verb).or_default() += 1;
     }
+    verbs.extend(simulation.crowd.verbs());
     let (trace, events, lines) = simulation.world.wire.traced();
     let (operations, made) = (simulation.crowd.operations(), simulation.crowd.made());
     Ok(Report {

@@ -85,7 +85,7 @@ impl World {
         let clients = runtime(dice.number())?;
         let clients_start = clients.block_on(async { Instant::now() });
         let mut world = Self {
-            observer: Observer::new(plan.moves),
+            observer: Observer::new(&plan),
             plan: Arc::new(plan),
             wire,
             machines,

@@ -136,6 +136,18 @@ fn moves_break_no_promise_beside_clients_and_a_takeover_of_the_target() {
     }
 }
 
+#[test]
+fn clients_fill_budgets_and_never_pass_one() {
+    let shape = Shape { budgets: Some(true), regions: Some(1), daemons: Some(3), ..shape() };
+    let fills_one = |seed: u64| {
+        let report = run(seed, &shape, 0).expect("the simulation starts");
+        let options = format!("--seed {seed} --chaos 6 --regions 1 --daemons 3 --budgets true");
+        assert_eq!(report.broken, None, "again: cargo run --release -p hanse-sim -- run {options}");
+        ["write within a budget", "refused by a budget"].iter().all(|verb| report.verbs.contains_key(verb))
+    };
+    assert!((1..=4).any(fills_one), "no seed fills a budget");
+}
+
 /// With the deliberate bugs compiled in, each is found.
 #[cfg(feature = "mutants")]
 #[test]
