@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_schema::export::{bound_export, bound_resources, condition, shown_name};
 use hanse_schema::metadata;
-use hanse_schema::value::{items, text};
+use hanse_schema::value::text;
 use hanse_store::txn::Precondition;
 use serde_json::{Value, json};
 
@@ -14,14 +14,14 @@ use super::claims;
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::offer::{Offer, Resource};
 use hanse_api_http::status::qualified;
-use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, crd_key, hashed};
+use hanse_api_kinds::binding::{Binding, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, hashed};
 use hanse_api_kinds::crds::{crd_of, names_unchanged};
+use hanse_api_kinds::lookup::names_in;
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
 use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
 
 /// The finalizer that keeps a binding until its objects are deleted or handed over.
 pub(super) const FINALIZER: &str = "apis.kcp.io/apibinding-finalizer";
-pub(super) const COMPLETED: &str = "InitialBindingCompleted";
 const SUCCEEDS: &str = "; this binding is its successor, and takes the objects over when that one is deleted";
 
 /// The working state of one binding while its status is computed.
@@ -49,11 +49,9 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, bindings: &mut [Value]) 
         party.write(changes, problem);
     }
     let parsed: Vec<Binding> = bindings.iter().map(Binding::of).collect();
-    let is_late = parsed.iter().any(|binding| !binding.claims.is_empty())
-        && claims::mislabelled(changes, &parsed).next().is_some();
     for (object, binding) in bindings.iter_mut().zip(&parsed) {
-        let problem = (is_late && !binding.claims.is_empty())
-            .then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
+        let is_late = claims::is_late(changes, binding, &parsed);
+        let problem = is_late.then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
         changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
         // Objects are reachable only through their binding, also for controllers that must remove their finalizers.
         let is_needed = !metadata::is_deleting(object) || !remaining(changes, binding).is_empty();
@@ -167,7 +165,7 @@ impl<'a> Party<'a> {
         changes.set_condition(object, "APIExportValid", invalid.as_ref());
         if !metadata::is_deleting(object) {
             let problem = invalid.or(problem);
-            changes.set_condition(object, "BindingUpToDate", problem.as_ref());
+            changes.set_condition(object, UP_TO_DATE, problem.as_ref());
             let problem = problem
                 .filter(|(reason, _)| *reason != "SchemaHeldBack" && condition(object, COMPLETED)["status"] != "True");
             changes.set_condition(object, COMPLETED, problem.as_ref());
@@ -193,8 +191,6 @@ impl<'a> Party<'a> {
 #[derive(Default)]
 struct Names {
     taken: BTreeMap<String, String>,
-    /// The API groups whose CRDs and built-in kinds are already in `taken`.
-    groups: BTreeSet<String>,
     /// The storage name and the uid of the schema of each bound resource, by `<plural>.<group>`.
     bound: BTreeMap<String, (String, String)>,
 }
@@ -221,15 +217,14 @@ impl Names {
         if crd_of(cluster, resource.group, resource.plural).is_some_and(|key| state.get(&key).is_some()) {
             return Err("a CustomResourceDefinition of this workspace defines it".to_owned());
         }
-        if self.groups.insert(resource.group.to_owned()) {
-            for holder in services.crds.holders(state, cluster, resource.group, "") {
-                self.taken.extend(
-                    names_of(&holder)
-                        .map(|name| (name, format!("the resource {}", holder["status"]["acceptedNames"]["plural"]))),
-                );
+        let own = services.crds.holder(state, &resource.key).unwrap_or_default();
+        for name in names_in(&own["status"]["acceptedNames"]) {
+            let holders = services.crds.holders(state, cluster, resource.group, name);
+            if let Some(holder) = holders.into_iter().find(|holder| holder.binding.is_none()) {
+                let plural = &holder.names["status"]["acceptedNames"]["plural"];
+                return Err(format!("the resource {plural} has the name {}", qualified(resource.group, name)));
             }
         }
-        let own = services.crds.holder(state, &resource.key).unwrap_or_default();
         if let Some((name, holder)) = names_of(&own).find_map(|name| self.taken.get_key_value(&name)) {
             return Err(format!("{holder} has the name {name}"));
         }
@@ -253,10 +248,6 @@ impl Names {
 }
 
 fn names_of(holder: &Value) -> impl Iterator<Item = String> {
-    let (names, group) = (&holder["status"]["acceptedNames"], text(&holder["spec"]["group"]));
-    let all = ["plural", "singular", "kind", "listKind"]
-        .into_iter()
-        .map(|field| &names[field])
-        .chain(items(&names["shortNames"]));
-    all.map(text).filter(|name| !name.is_empty()).map(move |name| qualified(group, name))
+    let group = text(&holder["spec"]["group"]);
+    names_in(&holder["status"]["acceptedNames"]).map(move |name| qualified(group, name))
 }

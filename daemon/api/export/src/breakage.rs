@@ -40,7 +40,7 @@ pub(super) async fn here(
         let cluster = key.cluster();
         let is_new = object.revision() > after || state.last_change(&cluster, BINDINGS) > after;
         let may_bind = || state.transit(&cluster).is_some_and(|transit| is_under_way(&transit.phase));
-        if !(is_new && (binds(services, state, &cluster, &all.resource, export) || may_bind())) {
+        if !(is_new && (services.crds.binds(state, &cluster, &all.resource, export) || may_bind())) {
             continue;
         }
         if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
@@ -93,15 +93,6 @@ pub async fn respond(services: &Services, from: &GroupId, question: &[u8]) -> Fo
         Err(_) => (503, Vec::new()),
     };
     ForwardedResponse { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
-}
-
-/// Whether a logical cluster binds a storage name through this export.
-pub(super) fn binds(services: &Services, state: &State, cluster: &ClusterId, storage: &str, export: &str) -> bool {
-    services
-        .crds
-        .bindings(state, cluster)
-        .iter()
-        .any(|binding| binding.export == export && binding.resources.iter().any(|own| own == storage))
 }
 
 /// Whether the group holds objects of a logical cluster that it may come to serve, and cannot see its bindings.

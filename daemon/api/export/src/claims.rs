@@ -4,12 +4,12 @@
 //! As in kcp, an accepted claim labels its objects, so they enter and leave a provider's watch through ordinary events.
 //! The label's value records which of `list` and `watch` the consumer accepted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_schema::export::{set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
-use hanse_store::key::Key;
+use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object, take_over};
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::changes::{Changes, Problem, listed};
 use super::offer::Offer;
-use hanse_api_kinds::binding::{Binding, CLAIMED, Claim, crd_by_identity, hashed};
+use hanse_api_kinds::binding::{Binding, Bindings, CLAIMED, Claim, crd_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::excerpt::scope;
 
@@ -85,7 +85,7 @@ fn applied(claim: &PermissionClaim<'_>, decisions: &[PermissionClaim<'_>]) -> Op
 }
 
 /// Sets the labels of the claims that cover an object, and removes all other claim labels.
-pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
+pub(super) fn label(bindings: &Bindings, storage: &str, object: &mut Value) {
     if let Some(labels) = object["metadata"]
         .get_mut("labels")
         .and_then(Value::as_object_mut)
@@ -96,27 +96,47 @@ pub(super) fn label(bindings: &[Binding], storage: &str, object: &mut Value) {
             metadata::remove_field(object, "labels");
         }
     }
-    for (key, value) in desired(bindings, storage, (metadata::namespace(object), metadata::name(object)), |key| {
-        metadata::label(object, key)
-    }) {
+    let place = (metadata::namespace(object), metadata::name(object));
+    let labels = desired(bindings.claims_near(storage), storage, place, |key| metadata::label(object, key));
+    for (key, value) in labels {
         set_label(object, key, value);
     }
 }
 
 /// Whether a stored object's claim labels differ from those that the claims require.
-pub(super) fn is_mislabelled(bindings: &[Binding], key: &Key, object: &Object) -> bool {
+pub(super) fn is_mislabelled(bindings: &Bindings, key: &Key, object: &Object) -> bool {
     let own = object.labels().iter().map(|(key, value)| (&**key, &**value)).filter(|(key, _)| key.starts_with(CLAIMED));
-    let plain = |label: &str| object.label(label).filter(|_| !label.starts_with(CLAIMED));
-    !own.eq(desired(bindings, key.resource(), (key.namespace(), key.name()), plain)) && key.resource() != WORKSPACES
+    !own.eq(desired_of(bindings.claims_near(key.resource()), key, object)) && key.resource() != WORKSPACES
 }
 
-pub(super) fn mislabelled<'a>(
-    changes: &Changes<'a>,
-    bindings: &'a [Binding],
-) -> impl Iterator<Item = (&'a Key, &'a Object)> + use<'a> {
-    let state = changes.state;
-    let objects = state.cluster_content(changes.cluster, None).filter_map(|key| Some((key, &**state.get(key)?)));
-    objects.filter(|(key, object)| is_mislabelled(bindings, key, object))
+/// Whether an object still lacks the label of a binding's claims, or has it wrongly. `changed` are the bindings that
+/// replace the stored ones of their names.
+pub(super) fn is_late(changes: &Changes<'_>, binding: &Binding, changed: &[Binding]) -> bool {
+    let Some(Claim { label, .. }) = binding.claims.first() else { return false };
+    let stored = changes.services.crds.bindings(changes.state, changes.cluster);
+    let all = || stored.of_export(&binding.export).chain(changed.iter().filter(|own| own.export == binding.export));
+    let by_name: BTreeMap<&str, &Binding> = all().map(|own| (own.name.as_str(), own)).collect();
+    let claimed: BTreeSet<String> = all().flat_map(|own| &own.claims).map(|claim| claim.storage.clone()).collect();
+    let is_wrong = |key: &Key, object: &Object| {
+        let labels = desired_of(by_name.values().flat_map(|own| &own.claims), key, object);
+        labels.get(label.as_str()).copied() != object.label(label)
+    };
+    scopes(changes, &claimed).iter().any(|all| changes.state.list(all, None).any(|(key, object)| is_wrong(key, object)))
+}
+
+/// The scopes of the logical cluster's objects that can have claim labels, for storage names as claims have them.
+fn scopes(changes: &Changes<'_>, claimed: &BTreeSet<String>) -> Vec<Scope> {
+    let mut all: BTreeSet<&str> = BTreeSet::new();
+    for storage in claimed.iter().filter(|storage| *storage != WORKSPACES) {
+        if storage.ends_with(':') {
+            all.extend(
+                changes.state.cluster_resources(changes.cluster).filter(|own| own.starts_with(storage.as_str())),
+            );
+        } else {
+            all.insert(storage);
+        }
+    }
+    all.into_iter().map(|storage| scope(storage, Some(changes.cluster))).collect()
 }
 
 /// Describes the claimed resources with finalizers that the provider may have to remove. Applies only to a terminating
@@ -147,30 +167,35 @@ fn is_of_server(finalizer: &str) -> bool {
         || ["apis.kcp.io/", "core.kcp.io/", "kcp.io/"].iter().any(|domain| finalizer.starts_with(domain))
 }
 
-/// Corrects the claim labels of a logical cluster's objects.
-pub(super) fn relabel(changes: &mut Changes<'_>) {
-    let bindings = changes.services.crds.bindings(changes.state, changes.cluster);
-    for (key, object) in mislabelled(changes, &bindings) {
-        if changes.is_full() {
-            return;
+/// Corrects the claim labels of a logical cluster's objects of some resources, named as claims name them.
+pub(super) fn relabel(changes: &mut Changes<'_>, resources: &BTreeSet<String>) {
+    let state = changes.state;
+    let bindings = changes.services.crds.bindings(state, changes.cluster);
+    for all in scopes(changes, resources) {
+        for (key, object) in state.list(&all, None).filter(|(key, object)| is_mislabelled(&bindings, key, object)) {
+            if changes.is_full() {
+                return;
+            }
+            let Ok(mut value) = parsed(&object.bytes()) else { continue };
+            label(&bindings, key.resource(), &mut value);
+            take_over(&mut value);
+            changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
         }
-        let Ok(mut value) = parsed(&object.bytes()) else { continue };
-        label(&bindings, key.resource(), &mut value);
-        take_over(&mut value);
-        changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
     }
 }
 
+fn desired_of<'a>(claims: impl Iterator<Item = &'a Claim>, key: &Key, object: &Object) -> Labels<'a> {
+    let plain = |label: &str| object.label(label).filter(|_| !label.starts_with(CLAIMED));
+    desired(claims, key.resource(), (key.namespace(), key.name()), plain)
+}
+
 fn desired<'a, 'l>(
-    bindings: &'a [Binding],
+    claims: impl Iterator<Item = &'a Claim>,
     storage: &str,
     place: (&str, &str),
     label: impl Fn(&str) -> Option<&'l str>,
 ) -> Labels<'a> {
-    let opening = bindings
-        .iter()
-        .flat_map(|binding| &binding.claims)
-        .filter(|claim| storage != WORKSPACES && claim.is_on(storage) && claim.covers(place, &label));
+    let opening = claims.filter(|claim| storage != WORKSPACES && claim.is_on(storage) && claim.covers(place, &label));
     let value = |lists, watches| match (lists, watches) {
         (true, true) => "list-watch",
         (true, false) => "list",

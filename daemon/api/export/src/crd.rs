@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::crd::compile::Crd;
-use hanse_schema::export::{self, BINDINGS};
+use hanse_schema::export;
 use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
@@ -24,10 +24,10 @@ use hanse_api_authn::user::User;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_context::services::Services;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::{EXPORT_LABEL, hashed};
+use hanse_api_kinds::binding::hashed;
 use hanse_api_kinds::stored_object::{parsed, set_label};
 use hanse_api_publication::copy::Origin;
-use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
 
 /// Labels of a bound CRD, which can be read without parsing it.
 pub(super) const SCHEMA_NAME: &str = "schema";
@@ -223,9 +223,7 @@ pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Re
     if state.transits().iter().any(|(_, transit)| breakage::is_under_way(&transit.phase)) {
         return Ok(false);
     }
-    let (all, label) = (scope(BINDINGS, None), hashed(key.name()));
-    let mut of_export = state.list(&all, None).filter(|(_, binding)| binding.label(EXPORT_LABEL) == Some(&label));
-    if of_export.any(|(binding, _)| breakage::binds(services, state, &binding.cluster(), key.namespace(), key.name())) {
+    if services.crds.is_bound(state, key) {
         return Ok(false);
     }
     let cluster = key.cluster();

@@ -18,6 +18,7 @@ use super::{binding, crd, system};
 use hanse_api_context::Context;
 use hanse_api_http::lifecycle::INITIALIZING;
 use hanse_api_http::status::ApiError;
+use hanse_api_kinds::binding::COMPLETED;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
@@ -101,7 +102,7 @@ fn waiting_description(changes: &Changes<'_>) -> Option<Value> {
 }
 
 fn are_bound(bindings: &[Value]) -> bool {
-    bindings.iter().all(|binding| condition(binding, binding::COMPLETED)["status"] == "True")
+    bindings.iter().all(|binding| condition(binding, COMPLETED)["status"] == "True")
 }
 
 /// Creates the default binding of an export unless it is already bound, and accepts the undecided claims.

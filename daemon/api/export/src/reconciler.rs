@@ -342,7 +342,8 @@ fn is_used(state: &State, key: &Key) -> bool {
 fn reconcile(changes: &mut Changes<'_>) -> Result<(), ApiError> {
     unbinding::remove_unserved(changes);
     if changes.txn.operations.is_empty() {
-        claims::relabel(changes);
+        let all = changes.state.cluster_resources(changes.cluster).map(str::to_owned).collect();
+        claims::relabel(changes, &all);
     }
     if !changes.txn.operations.is_empty() {
         return Ok(());

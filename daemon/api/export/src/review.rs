@@ -29,7 +29,7 @@ pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Resul
     };
     let opens = |binding: &Binding| binding.storage(&name).is_some() || binding.claims.iter().any(is_accepted);
     let is_open = resource == (GROUP, "apibindings") && matches!(verb, "get" | "list" | "watch")
-        || services.crds.bindings(&state, cluster).iter().any(|own| own.export == export && opens(own));
+        || services.crds.bindings(&state, cluster).of_export(export).any(opens);
     if !is_open || !matches!(text(&asked["subresource"]), "" | "status" | "scale") {
         return Ok(false);
     }

@@ -46,7 +46,7 @@ pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
     }
     let (state, cluster) = (changes.state, changes.cluster);
     let bindings = changes.services.crds.bindings(state, cluster);
-    let is_served = |storage: &str| bindings.iter().any(|binding| binding.resources.iter().any(|own| own == storage));
+    let is_served = |storage: &str| bindings.holding(storage).is_some();
     for storage in state.cluster_resources(cluster).filter(|own| provider_of(own).is_some() && !is_served(own)) {
         for (key, _) in state.list(&scope(storage, Some(cluster)), None) {
             if changes.is_full() {

@@ -21,12 +21,12 @@ use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::{Binding, Claim};
+use hanse_api_kinds::binding::{Binding, Bindings, Claim};
 use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::reference;
 use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
-use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS};
+use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// The maximum number of bindings in a workspace, because each write of one recomputes all. Creating more returns 403.
 const BINDINGS_MAX: u64 = 1_000;
@@ -88,7 +88,7 @@ fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<()
 fn still_bound(
     context: &Context<'_>,
     state: &State,
-    bindings: &[Binding],
+    bindings: &Bindings,
     object: &Value,
     old: &Value,
 ) -> Result<Vec<Precondition>, ApiError> {
@@ -97,10 +97,7 @@ fn still_bound(
     let key = key.ok_or_else(|| ApiError::Unavailable("the export has just changed, please try again".to_owned()))?;
     let mut conditions = vec![Precondition::At(key.clone(), found.since)];
     if let Some(cluster) = context.cluster.filter(|_| old.is_null()) {
-        let binding = bindings
-            .iter()
-            .find(|binding| binding.resources.iter().any(|own| own == key.namespace()))
-            .ok_or(ApiError::NoSuchPath)?;
+        let binding = bindings.holding(key.namespace()).ok_or(ApiError::NoSuchPath)?;
         expect_open(context, binding, object)?;
         conditions.push(Precondition::ResourceUnchanged {
             cluster: cluster.clone(),
@@ -118,8 +115,7 @@ fn still_bound(
 pub fn may_create(context: &Context<'_>, object: &Value) -> Result<(), ApiError> {
     let Some((cluster, storage)) = context.cluster.zip(context.kind.bound_as()) else { return Ok(()) };
     let bindings = context.services.crds.bindings(&context.home.read_local(), cluster);
-    let binding = bindings.iter().find(|binding| binding.resources.iter().any(|own| own == storage));
-    binding.map_or(Ok(()), |binding| expect_open(context, binding, object))
+    bindings.holding(storage).map_or(Ok(()), |binding| expect_open(context, binding, object))
 }
 
 fn expect_open(context: &Context<'_>, binding: &Binding, object: &Value) -> Result<(), ApiError> {
@@ -262,7 +258,8 @@ async fn refuse_breakage_in_use(
     if !is_new {
         return Ok(());
     }
-    for export in changes.all(EXPORTS) {
+    for key in context.services.crds.exports_naming(&state, &scope(EXPORTS, Some(cluster)), name) {
+        let export = changes.get(EXPORTS, "", key.name()).unwrap_or_default();
         let offer = Offer::of(&state, cluster, export);
         let resource = offer.resources().find(|resource| resource.schema == name && state.get(&resource.key).is_some());
         let Some(resource) = resource else { continue };

@@ -14,12 +14,18 @@ use hanse_store::state::State;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
+use crate::index::Index;
 use crate::permission_claim::PermissionClaim;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.
 pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
 /// The prefix of the label on claimed objects. The [`hashed`] export follows it.
 pub const CLAIMED: &str = "claimed.internal.apis.kcp.io/";
+
+/// The condition of a binding that has served all resources of its export once.
+pub const COMPLETED: &str = "InitialBindingCompleted";
+/// The condition of a binding that serves all resources of its export, each with the export's schema.
+pub const UP_TO_DATE: &str = "BindingUpToDate";
 
 /// The parts of an APIBinding that serving its resources and claims needs.
 #[derive(Debug)]
@@ -34,6 +40,58 @@ pub struct Binding {
     pub claims: Vec<Claim>,
     /// Whether the binding is being deleted, and its objects with it.
     pub deletes: bool,
+    /// Whether the binding is being deleted, under either policy.
+    pub is_deleting: bool,
+    /// Whether the condition [`COMPLETED`] is true.
+    pub is_completed: bool,
+    /// Whether the condition [`UP_TO_DATE`] is true.
+    pub is_up_to_date: bool,
+}
+
+/// The bindings of one logical cluster in one state. Each iterator is in the order of their names.
+#[derive(Debug)]
+pub struct Bindings(pub(crate) Index<Arc<Binding>>);
+
+impl Bindings {
+    /// All bindings.
+    pub fn iter(&self) -> impl Iterator<Item = &Binding> {
+        self.0.values().map(|binding| &**binding)
+    }
+
+    /// The binding that serves `<plural>.<group>`.
+    pub fn serving(&self, resource: &str) -> Option<&Binding> {
+        self.with("resource", resource).next()
+    }
+
+    /// The binding that serves a storage name.
+    pub fn holding(&self, storage: &str) -> Option<&Binding> {
+        let mut serving = self.with("resource", export::shown_name(storage));
+        serving.find(|binding| binding.resources.iter().any(|own| own == storage))
+    }
+
+    /// The bindings of the export `<logical cluster>:<name>`.
+    pub fn of_export<'a>(&'a self, export: &str) -> impl Iterator<Item = &'a Binding> + use<'a> {
+        self.with("export", export)
+    }
+
+    /// The bindings of a provider's exports that are not up to date, and not being deleted.
+    pub fn waiting_for<'a>(&'a self, provider: &str) -> impl Iterator<Item = &'a Binding> + use<'a> {
+        self.with("waiting", provider)
+    }
+
+    /// The claims of the bindings that claim the resource of a storage name, with any identity.
+    pub fn claims_near<'a>(&'a self, storage: &str) -> impl Iterator<Item = &'a Claim> + use<'a> {
+        self.with("claim", export::shown_name(storage)).flat_map(|binding| &binding.claims)
+    }
+
+    fn with<'a>(&'a self, field: &str, value: &str) -> impl Iterator<Item = &'a Binding> + use<'a> {
+        let found = (self.0.count() > 0).then(|| self.0.with(&term(field, value)));
+        found.into_iter().flatten().map(|(_, binding)| &**binding)
+    }
+}
+
+fn term(field: &str, value: &str) -> String {
+    format!("{field} {value}")
 }
 
 /// A permission claim: a provider's access to one resource of one consumer.
@@ -101,8 +159,22 @@ impl Binding {
             resources: export::bound_resources(object).map(|(storage, _)| storage).collect(),
             claims: items(&object["status"]["appliedPermissionClaims"]).iter().filter_map(claim).collect(),
             deletes: metadata::is_deleting(object) && object["spec"]["deletionPolicy"] != "WaitForSuccessor",
+            is_deleting: metadata::is_deleting(object),
+            is_completed: export::condition(object, COMPLETED)["status"] == "True",
+            is_up_to_date: export::condition(object, UP_TO_DATE)["status"] == "True",
             export,
         }
+    }
+
+    /// The terms by which [`Bindings`] finds it.
+    pub(crate) fn terms(&self) -> Vec<String> {
+        let mut terms = vec![term("export", &self.export)];
+        terms.extend(self.resources.iter().map(|storage| term("resource", export::shown_name(storage))));
+        terms.extend(self.claims.iter().map(|claim| term("claim", export::shown_name(&claim.storage))));
+        if !self.is_up_to_date && !self.is_deleting {
+            terms.extend(self.export.rsplit_once(':').map(|(provider, _)| term("waiting", provider)));
+        }
+        terms
     }
 
     /// The storage name of `<plural>.<group>`, if this binding serves it.

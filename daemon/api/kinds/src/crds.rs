@@ -13,7 +13,6 @@ use hanse_schema::crd::compile::Crd;
 use hanse_schema::crd::status;
 use hanse_schema::export::{BINDINGS, BOUND_CRDS};
 use hanse_schema::kind::{Kind, Verb};
-use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
@@ -25,9 +24,10 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::binding::{Binding, crd_key, crds_scope};
+use crate::binding::{Binding, Bindings, crd_key, crds_scope};
 use crate::catalogue::Catalogue;
 use crate::cluster_lock::{ClusterLock, ClusterLocks};
+use crate::lookup::{Lookups, names_in};
 use crate::openapi::CustomKind;
 use crate::stored_object::parsed;
 use hanse_api_http::cache::Cache;
@@ -105,10 +105,7 @@ pub struct CrdCache {
     /// The catalogue of a logical cluster, and the revision of the last CRD or binding change that it reflects.
     latest: Cache<ClusterId, (Revision, Arc<Catalogue>)>,
     built_in: Arc<Catalogue>,
-    /// The bindings of a logical cluster, and their last change.
-    bindings: Cache<ClusterId, (Revision, Arc<[Binding]>)>,
-    /// Lets bindings of one export share their list of resources.
-    resources: Cache<Arc<[String]>, Arc<[String]>>,
+    pub(crate) lookups: Lookups,
     /// The estimated bytes of the CRDs and catalogues that were built since the caches were last emptied.
     built_bytes: AtomicUsize,
     /// Serializes the writers of CRDs, exports and bindings in each logical cluster.
@@ -123,8 +120,7 @@ impl Default for CrdCache {
             catalogues: Cache::new(CATALOGUES_CACHED),
             latest: Cache::new(CATALOGUES_CACHED),
             built_in: Catalogue::built_in(),
-            bindings: Cache::new(CRDS_CACHED),
-            resources: Cache::new(CATALOGUES_CACHED),
+            lookups: Lookups::default(),
             built_bytes: AtomicUsize::new(0),
             writers: ClusterLocks::default(),
         }
@@ -153,34 +149,10 @@ impl CrdCache {
     /// The key of a resource's CRD, local or bound. No resource has both.
     pub fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
         crd_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
-            let resource = qualified(group, plural);
-            self.bindings(state, cluster)
-                .iter()
-                .find_map(|binding| crd_key(binding.storage(&resource)?, &binding.export))
+            let (resource, bindings) = (qualified(group, plural), self.bindings(state, cluster));
+            let binding = bindings.serving(&resource)?;
+            crd_key(binding.storage(&resource)?, &binding.export)
         })
-    }
-
-    /// The bindings of a logical cluster.
-    pub fn bindings(&self, state: &State, cluster: &ClusterId) -> Arc<[Binding]> {
-        let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
-        if state.count(&scope) == 0 {
-            return Arc::default();
-        }
-        let changed = state.last_change(cluster, BINDINGS);
-        if let Some((_, bindings)) = self.bindings.get(cluster).filter(|(at, _)| *at == changed) {
-            return bindings;
-        }
-        let read = |(_, object): (_, &Arc<Object>)| {
-            let mut binding = Binding::of(&parsed(&object.bytes()).unwrap_or_default());
-            match self.resources.get(&binding.resources) {
-                Some(shared) => binding.resources = shared,
-                None => self.resources.put(Arc::clone(&binding.resources), Arc::clone(&binding.resources)),
-            }
-            binding
-        };
-        let bindings: Arc<[Binding]> = state.list(&scope, None).map(read).collect();
-        self.bindings.put(cluster.clone(), (changed, Arc::clone(&bindings)));
-        bindings
     }
 
     /// Finds a served kind, built-in or custom, by group, version and kind name.
@@ -195,9 +167,9 @@ impl CrdCache {
         if let Some(kind) = hanse_schema::kinds::by_kind(group, version, name) {
             return Some(ServedKind::built_in(kind));
         }
-        let keys = self.all(state, cluster);
-        keys.iter()
-            .filter_map(|key| self.at(state, key, version))
+        self.holders(state, cluster, group, name)
+            .into_iter()
+            .filter_map(|holder| self.at(state, &holder.crd?, version))
             .find(|found| found.kind.group == group && found.kind.kind == name)
     }
 
@@ -222,7 +194,7 @@ impl CrdCache {
         let catalogue = if keys.is_empty() {
             Arc::clone(&self.built_in)
         } else {
-            self.catalogue_of(state, &keys, &self.bindings(state, cluster), None)
+            self.catalogue_of(state, &keys, Some(&self.bindings(state, cluster)), None)
         };
         self.latest.put(cluster.clone(), (changed, Arc::clone(&catalogue)));
         catalogue
@@ -234,14 +206,15 @@ impl CrdCache {
         &self,
         state: &State,
         keys: &[Key],
-        bindings: &[Binding],
+        bindings: Option<&Bindings>,
         only: Option<&[Arc<Kind>]>,
     ) -> Arc<Catalogue> {
-        let closed: Vec<Key> = bindings.iter().filter(|binding| binding.deletes).flat_map(Binding::crds).collect();
-        let all: Vec<(Arc<CompiledCrd>, bool)> = keys
-            .iter()
-            .filter_map(|key| Some((self.known(key, state.get(key)?).compiled?, closed.contains(key))))
-            .collect();
+        let is_closed = |key: &Key| {
+            let binding = bindings.and_then(|bindings| bindings.holding(key.namespace()));
+            binding.is_some_and(|binding| binding.deletes && binding.export == key.name())
+        };
+        let all: Vec<(Arc<CompiledCrd>, bool)> =
+            keys.iter().filter_map(|key| Some((self.known(key, state.get(key)?).compiled?, is_closed(key)))).collect();
         let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
         let digest: ContentDigest = all
             .iter()
@@ -303,24 +276,6 @@ impl CrdCache {
         known
     }
 
-    /// The names already taken in an API group of a logical cluster: by the built-in kinds, and by all CRDs except the
-    /// one named `but`.
-    pub fn holders(&self, state: &State, cluster: &ClusterId, group: &str, but: &str) -> Vec<Arc<Value>> {
-        let scope = crds_of(cluster);
-        // A CRD's name is `<plural>.<group>`.
-        let is_other = |name: &str| name != but && name.split_once('.').is_some_and(|(_, of)| of == group);
-        let others = state.list(&scope, None).filter(|(key, _)| is_other(key.name()));
-        let mut holders: Vec<Arc<Value>> = others.map(|(key, object)| self.known(key, object).holder).collect();
-        holders.extend(KINDS.iter().filter(|kind| kind.group == group).map(|kind| {
-            let names = json!({
-                "plural": kind.plural, "singular": kind.singular, "shortNames": kind.short_names,
-                "kind": kind.kind, "listKind": kind.list_kind,
-            });
-            Arc::new(json!({"spec": {"group": kind.group}, "status": {"acceptedNames": names}}))
-        }));
-        holders
-    }
-
     /// Compiles a CRD; `None` if it is not established. Skips parsing the schemas if the same content is already
     /// compiled.
     fn compile(&self, key: &Key, stored: &[u8]) -> Option<Arc<CompiledCrd>> {
@@ -377,13 +332,16 @@ impl CrdCache {
         let state = home.read_linearizable().await?;
         let own = metadata::name(crd).to_owned();
         let group = crd["spec"]["group"].as_str().unwrap_or_default().to_owned();
-        let (mut holders, bindings) = (self.holders(&state, cluster, &group, &own), self.bindings(&state, cluster));
-        if let Some(binding) = bindings.iter().find(|binding| binding.storage(&own).is_some()) {
+        if let Some(binding) = self.bindings(&state, cluster).serving(&own) {
             let why = format!("cannot create because resource is bound by APIBinding {}", json!(binding.name));
             return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
         }
-        holders.extend(bindings.iter().flat_map(Binding::crds).filter_map(|key| self.holder(&state, &key)));
-        status::update(crd, holders.iter().map(|holder| &**holder), now);
+        let is_other = |key: &Key| key.resource() != CRDS || key.name() != own;
+        let holders: Vec<_> = names_in(&crd["spec"]["names"])
+            .flat_map(|name| self.holders(&state, cluster, &group, name))
+            .filter(|holder| holder.crd.as_ref().is_none_or(is_other))
+            .collect();
+        status::update(crd, holders.iter().map(|holder| &*holder.names), now);
         Ok(StatusCommit {
             conditions: names_unchanged(&state, cluster).into(),
             operations: Vec::new(),

@@ -14,7 +14,7 @@
 //!
 //! It must not know users, authorization, admission or routing.
 //!
-//! Reading order: [`crds`], `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
+//! Reading order: [`crds`], [`lookup`] with `index`, `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
 //! [`openapi`].
 
 pub mod cluster_lock;
@@ -26,7 +26,9 @@ pub mod conversion;
 pub mod conversion_memo;
 pub mod crds;
 pub mod flow_control;
+mod index;
 pub mod logical_cluster;
+pub mod lookup;
 pub mod path_reference;
 pub mod permission_claim;
 pub mod reference;

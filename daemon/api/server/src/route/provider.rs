@@ -23,7 +23,7 @@ use hanse_api_export::offer::Offer;
 use hanse_api_export::{claims, crd, maximum};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{ApiError, Subject, qualified};
-use hanse_api_kinds::binding::{Binding, Claim, EXPORT_LABEL, Reach, crd_by_identity, crd_key, crds_scope, hashed};
+use hanse_api_kinds::binding::{Binding, Claim, EXPORT_LABEL, Reach, crd_by_identity, crd_key, hashed};
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::permission_claim::claimable;
@@ -92,8 +92,8 @@ impl Provider {
             .ok_or_else(|| ApiError::NotFound(Subject::new(GROUP, "apiexports", name)))?;
         let (action, id) = (Action::of(&authenticated.request), offer.id());
         let refused = |why: &str| action.refused(&self.user.name, &format!("{DENIED}: {why}"));
-        let all = consumer.map(|consumer| services.crds.bindings(&state, consumer)).unwrap_or_default();
-        let bindings: Vec<&Binding> = all.iter().filter(|binding| binding.export == id).collect();
+        let all = consumer.map(|consumer| services.crds.bindings(&state, consumer));
+        let bindings: Vec<&Binding> = all.iter().flat_map(|all| all.of_export(&id)).collect();
         if consumer.is_some() && bindings.is_empty() {
             return Err(refused("the workspace does not bind the export"));
         }
@@ -227,7 +227,7 @@ impl Scope<'_> {
                 let (label, all) = (hashed(&id), excerpt::scope(BINDINGS, None));
                 for (key, _) in self.state.list(&all, None).filter(|(_, own)| own.label(EXPORT_LABEL) == Some(&label)) {
                     let bindings = self.services.crds.bindings(self.state, &key.cluster());
-                    let mut claims = bindings.iter().filter(|own| own.export == id).flat_map(|own| &own.claims);
+                    let mut claims = bindings.of_export(&id).flat_map(|own| &own.claims);
                     let accepted = claims.find(|claim| claim.storage == WORKSPACES && claim.allows("list"));
                     by_consumer.extend(accepted.map(|claim| (key.cluster_str().to_owned(), claim.clone())));
                 }
@@ -243,17 +243,15 @@ impl Scope<'_> {
         if self.consumer.is_some() {
             return Vec::new();
         }
-        let (offer, id, all) = (self.offer, self.offer.id(), crds_scope());
+        let offer = self.offer;
         let end = storage_name(("", ""), offer.identity(), offer.origin.cluster.as_str());
         let offered = offer.resources().map(|resource| (resource.group, resource.plural));
         let present: BTreeSet<String> = offered
             .chain(offer.claims().map(|claim| claim.resource))
             .map(|(group, plural)| qualified(group, plural))
             .collect();
-        let is_former = |key: &&Key| {
-            key.name() == id && key.namespace().ends_with(&end) && !present.contains(shown_name(key.namespace()))
-        };
-        self.state.list(&all, None).map(|(key, _)| key).filter(is_former).cloned().collect()
+        let is_former = |key: &Key| key.namespace().ends_with(&end) && !present.contains(shown_name(key.namespace()));
+        self.services.crds.bound_crds_of(self.state, &offer.id()).into_iter().filter(is_former).collect()
     }
 
     fn accepted(&self, storage: &str) -> impl Iterator<Item = &Claim> {
@@ -285,8 +283,8 @@ impl Scope<'_> {
             }
         }
         let crds = &self.services.crds;
-        let bindings = self.consumer.map(|consumer| crds.bindings(self.state, consumer)).unwrap_or_default();
-        crds.catalogue_of(self.state, &keys, &bindings, Some(&kinds))
+        let bindings = self.consumer.map(|consumer| crds.bindings(self.state, consumer));
+        crds.catalogue_of(self.state, &keys, bindings.as_ref(), Some(&kinds))
     }
 }
 
