@@ -1,21 +1,25 @@
-//! Computes the status of all APIBindings of one logical cluster, and so which binding serves each resource. They are
-//! computed together, so that one commit hands a resource from one binding to another.
+//! Computes the status of APIBindings, and so which binding serves each resource. A binding is computed together with
+//! the [`related`] ones, so that one commit hands a resource from one binding to another. The names that all other
+//! bindings hold come from an index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hanse_schema::export::{bound_export, bound_resources, condition, shown_name};
+use hanse_schema::export::{BINDINGS, bound_export, bound_resources, condition, shown_name};
 use hanse_schema::metadata;
 use hanse_schema::value::text;
+use hanse_store::key::Scope;
+use hanse_store::state::State;
 use hanse_store::txn::Precondition;
 use serde_json::{Value, json};
 
 use super::changes::{Changes, Problem, listed};
 use super::claims;
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
+use super::dependency::Dependency;
 use super::offer::{Offer, Resource};
 use hanse_api_http::status::qualified;
-use hanse_api_kinds::binding::{Binding, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, hashed};
-use hanse_api_kinds::crds::{crd_of, names_unchanged};
+use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
+use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
 use hanse_api_kinds::lookup::names_in;
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
 use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
@@ -36,7 +40,68 @@ struct Party<'a> {
     bound: BTreeMap<String, Value>,
 }
 
-/// Writes the status of each binding. `status.apiExportClusterName` must already be set.
+/// The other stored bindings from which these may take a resource, or to which they may hand one.
+pub(super) fn related(changes: &Changes<'_>, bindings: &[Value]) -> Vec<Value> {
+    let stored = changes.services.crds.bindings(changes.state, changes.cluster);
+    let mut known: BTreeSet<String> = bindings.iter().map(|own| metadata::name(own).to_owned()).collect();
+    let mut names: Vec<String> = bindings.iter().flat_map(|own| partners(changes, &stored, own)).collect();
+    let mut found = Vec::new();
+    while let Some(name) = names.pop() {
+        if !known.contains(&name)
+            && let Some(object) = changes.get(BINDINGS, "", &name)
+        {
+            known.insert(name);
+            names.extend(partners(changes, &stored, &object));
+            found.push(object);
+        }
+    }
+    found.sort_by(|one, other| metadata::name(one).cmp(metadata::name(other)));
+    found
+}
+
+/// The names of the bindings that serve a resource which this one lacks, and of its successors.
+fn partners(changes: &Changes<'_>, stored: &Bindings, object: &Value) -> Vec<String> {
+    let export = bound_export(object);
+    let offer = Offer::named(changes.services, changes.state, &export);
+    let Some(desired) = desired(object, offer.as_ref()) else { return Vec::new() };
+    let bound: BTreeMap<String, &Value> = bound_resources(object).collect();
+    let lacking = desired.iter().filter(|storage| !bound.contains_key(*storage));
+    let holders = lacking.filter_map(|storage| stored.serving(shown_name(storage)));
+    let successors = bound.iter().filter(|(storage, _)| !desired.contains(*storage)).filter_map(|(storage, entry)| {
+        let schema = schema_of(changes.state, storage, &export).unwrap_or_else(|| text(&entry["schema"]["UID"]));
+        successor(changes, stored, storage, schema)
+    });
+    holders.chain(successors).map(|binding| binding.name.clone()).collect()
+}
+
+/// A binding whose export offers a storage name with this schema. Its stored status may not show that yet.
+fn successor<'b>(changes: &Changes<'_>, stored: &'b Bindings, storage: &str, schema: &str) -> Option<&'b Binding> {
+    let all = Scope { namespace: Some(storage.to_owned()), ..crds_scope() };
+    let mut alike = changes.state.list(&all, None).filter(|(_, crd)| crd.label(SCHEMA_UID) == Some(schema));
+    alike.find_map(|(key, _)| {
+        let binding = stored.of_export(key.name()).find(|binding| !binding.is_deleting)?;
+        let offer = Offer::named(changes.services, changes.state, key.name())?;
+        let is_offered = offer.resources().any(|resource| resource.key == *key);
+        is_offered.then_some(binding)
+    })
+}
+
+/// See [`Party::desired`].
+fn desired(binding: &Value, offer: Option<&Offer>) -> Option<BTreeSet<String>> {
+    if metadata::is_deleting(binding) {
+        return Some(BTreeSet::new());
+    }
+    let offer = offer.filter(|offer| !offer.identity().is_empty())?;
+    Some(offer.resources().map(|resource| resource.key.namespace().to_owned()).collect())
+}
+
+/// The uid of the schema that an export has for a storage name.
+fn schema_of<'s>(state: &'s State, storage: &str, export: &str) -> Option<&'s str> {
+    state.get(&crd_key(storage, export)?)?.label(SCHEMA_UID)
+}
+
+/// Writes the status of each binding. They must include their [`related`] ones, and `status.apiExportClusterName` must
+/// already be set.
 pub(super) fn compute_status(changes: &mut Changes<'_>, bindings: &mut [Value]) {
     changes.txn.preconditions.extend(names_unchanged(changes.state, changes.cluster));
     let mut parties: Vec<Party<'_>> = bindings.iter_mut().map(|object| Party::of(changes, object)).collect();
@@ -51,6 +116,9 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, bindings: &mut [Value]) 
     let parsed: Vec<Binding> = bindings.iter().map(Binding::of).collect();
     for (object, binding) in bindings.iter_mut().zip(&parsed) {
         let is_late = claims::is_late(changes, binding, &parsed);
+        if is_late {
+            changes.depends((BINDINGS, &binding.name), Dependency::Content(changes.cluster.clone()));
+        }
         let problem = is_late.then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
         changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
         // Objects are reachable only through their binding, also for controllers that must remove their finalizers.
@@ -91,7 +159,8 @@ fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
                 .preconditions
                 .push(Precondition::ResourceEmpty { cluster: changes.cluster.clone(), resource: storage });
         } else {
-            changes.waits = true;
+            let deletion = Dependency::Deletion(changes.cluster.clone(), storage);
+            changes.depends((BINDINGS, metadata::name(parties[at].object)), deletion);
         }
     }
 }
@@ -102,26 +171,28 @@ impl<'a> Party<'a> {
         let offer = Offer::named(changes.services, changes.state, &export);
         // An export's bound CRDs are not removed while the export is unchanged.
         offer.iter().filter_map(|offer| offer.origin.key(EXPORTS, &offer.name)).for_each(|key| changes.rest_on(&key));
-        let offered = offer.as_ref().filter(|offer| !offer.identity().is_empty());
-        let offered =
-            offered.map(|offer| offer.resources().map(|resource| resource.key.namespace().to_owned()).collect());
-        let desired = if metadata::is_deleting(object) { Some(BTreeSet::new()) } else { offered };
+        let own = (BINDINGS, metadata::name(object));
+        changes.depends(own, Dependency::Export(export.clone()));
+        if metadata::is_deleting(object) {
+            changes.depends(own, Dependency::Ending(changes.cluster.clone()));
+        }
+        let desired = desired(object, offer.as_ref());
         let bound = bound_resources(object).map(|(storage, entry)| (storage, entry.clone())).collect();
         Self { object, export, offer, desired, bound }
     }
 
     /// The uid of the schema that its export has for a storage name.
     fn schema<'s>(&self, changes: &Changes<'s>, storage: &str) -> Option<&'s str> {
-        changes.state.get(&crd_key(storage, &self.export)?)?.label(SCHEMA_UID)
+        schema_of(changes.state, storage, &self.export)
     }
 
     /// Binds each resource of its export whose names are free. Returns the most important problem.
-    fn acquire(&mut self, changes: &Changes<'_>, names: &mut Names) -> Option<Problem> {
+    fn acquire(&mut self, changes: &mut Changes<'_>, names: &mut Names) -> Option<Problem> {
         let offer = self.offer.as_ref().filter(|_| !metadata::is_deleting(self.object))?;
-        let mut problems = Vec::new();
+        let (state, mut problems) = (changes.state, Vec::new());
         for resource in offer.resources() {
             let (storage, schema) = (resource.key.namespace(), resource.schema);
-            let Some(crd) = changes.state.get(&resource.key) else {
+            let Some(crd) = state.get(&resource.key) else {
                 problems.push((
                     "APIResourceSchemaInvalid",
                     format!("the schema {schema} is missing, or cannot be served: tell the export's owner"),
@@ -137,7 +208,7 @@ impl<'a> Party<'a> {
             }
             let [served, uid, versions] =
                 [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| crd.label(key).unwrap_or_default());
-            if is_behind(changes.state, offer, &resource) {
+            if is_behind(state, offer, &resource) {
                 problems.push((
                     "SchemaHeldBack",
                     format!("this region keeps {served} as it was: {schema} is missing, or it or its APIConversion would break stored objects"),
@@ -187,10 +258,13 @@ impl<'a> Party<'a> {
     }
 }
 
-/// The names of resources and kinds that are taken, each as `<name>.<group>` with its holder.
+/// The names of resources and kinds that the bindings under computation hold.
 #[derive(Default)]
 struct Names {
-    taken: BTreeMap<String, String>,
+    /// The names of these bindings. Their stored status does not count.
+    parties: BTreeSet<String>,
+    /// The name and the export of the binding that holds each `<name>.<group>`.
+    taken: BTreeMap<String, (String, String)>,
     /// The storage name and the uid of the schema of each bound resource, by `<plural>.<group>`.
     bound: BTreeMap<String, (String, String)>,
 }
@@ -199,7 +273,8 @@ impl Names {
     fn of(changes: &Changes<'_>, parties: &[Party<'_>]) -> Self {
         let mut names = Self::default();
         for party in parties {
-            let holder = format!("APIBinding {}", json!(metadata::name(party.object)));
+            let holder = (metadata::name(party.object).to_owned(), party.export.clone());
+            names.parties.insert(holder.0.clone());
             for (storage, entry) in &party.bound {
                 let schema = party.schema(changes, storage).unwrap_or_else(|| text(&entry["schema"]["UID"]));
                 names.bound.insert(shown_name(storage).to_owned(), (storage.clone(), schema.to_owned()));
@@ -212,23 +287,35 @@ impl Names {
         names
     }
 
-    fn take(&mut self, changes: &Changes<'_>, resource: &Resource<'_>, binding: &str) -> Result<(), String> {
-        let Changes { services, state, cluster, .. } = changes;
-        if crd_of(cluster, resource.group, resource.plural).is_some_and(|key| state.get(&key).is_some()) {
+    /// Takes the names of a resource for a binding, or says who has one of them. The binding then depends on that holder.
+    fn take(&mut self, changes: &mut Changes<'_>, resource: &Resource<'_>, binding: &str) -> Result<(), String> {
+        let (crds, state, cluster) = (&changes.services.crds, changes.state, changes.cluster);
+        let waiting = (BINDINGS, binding);
+        if let Some(key) = crd_of(cluster, resource.group, resource.plural).filter(|key| state.get(key).is_some()) {
+            changes.depends(waiting, Dependency::Object(key));
             return Err("a CustomResourceDefinition of this workspace defines it".to_owned());
         }
-        let own = services.crds.holder(state, &resource.key).unwrap_or_default();
+        let own = crds.holder(state, &resource.key).unwrap_or_default();
         for name in names_in(&own["status"]["acceptedNames"]) {
-            let holders = services.crds.holders(state, cluster, resource.group, name);
-            if let Some(holder) = holders.into_iter().find(|holder| holder.binding.is_none()) {
+            let mut holders = crds.holders(state, cluster, resource.group, name);
+            holders.retain(|holder| holder.binding.as_ref().is_none_or(|other| !self.parties.contains(other)));
+            let name = qualified(resource.group, name);
+            if let Some(holder) = holders.iter().find(|holder| holder.binding.is_none()) {
+                if let Some(key) = &holder.crd {
+                    changes.depends_on(waiting, (CRDS, "", key.name()));
+                }
                 let plural = &holder.names["status"]["acceptedNames"]["plural"];
-                return Err(format!("the resource {plural} has the name {}", qualified(resource.group, name)));
+                return Err(format!("the resource {plural} has the name {name}"));
+            }
+            let stored = holders.into_iter().find_map(|holder| Some((holder.binding?, holder.crd?.name().to_owned())));
+            if let Some((other, export)) = self.taken.get(&name).cloned().or(stored) {
+                changes.depends_on(waiting, (BINDINGS, "", &other));
+                changes.depends(waiting, Dependency::Export(export));
+                return Err(format!("APIBinding {} has the name {name}", json!(other)));
             }
         }
-        if let Some((name, holder)) = names_of(&own).find_map(|name| self.taken.get_key_value(&name)) {
-            return Err(format!("{holder} has the name {name}"));
-        }
-        self.taken.extend(names_of(&own).map(|name| (name, format!("APIBinding {}", json!(binding)))));
+        let holder = (binding.to_owned(), resource.key.name().to_owned());
+        self.taken.extend(names_of(&own).map(|name| (name, holder.clone())));
         Ok(())
     }
 

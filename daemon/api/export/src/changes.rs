@@ -1,5 +1,7 @@
 //! Builds a transaction on one logical cluster, and sets status conditions.
 
+use std::collections::BTreeMap;
+
 use hanse_base::id::ClusterId;
 use hanse_schema::decode::FieldValidation;
 use hanse_schema::decode::object::redecode;
@@ -15,6 +17,7 @@ use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
+use super::dependency::Dependency;
 use hanse_api_context::services::Services;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::PATH_ANNOTATION;
@@ -35,8 +38,8 @@ pub(super) struct Changes<'a> {
     pub(super) cluster: &'a ClusterId,
     pub(super) now: String,
     pub(super) txn: Txn,
-    /// Whether something is pending until the logical cluster or an export changes.
-    pub(super) waits: bool,
+    /// The inputs of each object whose status was computed.
+    pub(super) dependencies: BTreeMap<Key, Vec<Dependency>>,
     pub(super) operations_max: usize,
     bytes: usize,
 }
@@ -45,7 +48,16 @@ impl<'a> Changes<'a> {
     pub(super) fn new(services: &'a Services, state: &'a State, cluster: &'a ClusterId) -> Self {
         let txn = Txn { time_ms: services.clock.wall_ms(), preconditions: Vec::new(), operations: Vec::new() };
         let now = Moment::from_unix_ms(txn.time_ms).format(Precision::Seconds);
-        Self { services, state, cluster, now, txn, waits: false, operations_max: OPERATIONS_MAX, bytes: 0 }
+        Self {
+            services,
+            state,
+            cluster,
+            now,
+            txn,
+            dependencies: BTreeMap::new(),
+            operations_max: OPERATIONS_MAX,
+            bytes: 0,
+        }
     }
 
     /// Writes an object of a built-in kind, unless it is already stored unchanged. Creates no objects in a terminating
@@ -91,6 +103,20 @@ impl<'a> Changes<'a> {
         });
     }
 
+    /// Notes an input of the status of the object with this resource and name.
+    pub(super) fn depends(&mut self, (resource, name): (&str, &str), dependency: Dependency) {
+        if let Ok(key) = self.key(resource, "", name) {
+            self.dependencies.entry(key).or_default().push(dependency);
+        }
+    }
+
+    /// As [`Changes::depends`], on another object of the logical cluster: its resource, namespace and name.
+    pub(super) fn depends_on(&mut self, own: (&str, &str), (resource, namespace, name): (&str, &str, &str)) {
+        if let Ok(key) = self.key(resource, namespace, name) {
+            self.depends(own, Dependency::Object(key));
+        }
+    }
+
     /// Sets a condition, which is true if there is no problem. Sorts `Ready` first and the others by type.
     pub(super) fn set_condition(&mut self, object: &mut Value, kind: &str, problem: Option<&Problem>) {
         let (before, status) = (condition(object, kind), if problem.is_some() { "False" } else { "True" });
@@ -100,7 +126,6 @@ impl<'a> Changes<'a> {
             let message: String = message.chars().take(MESSAGE_CHARACTERS_MAX).collect();
             let severity = if kind == "PermissionClaimsApplied" { "Warning" } else { "Error" };
             (new["severity"], new["reason"], new["message"]) = (json!(severity), json!(reason), json!(message));
-            self.waits = true;
         }
         let mut all: Vec<Value> = items(&object["status"]["conditions"])
             .iter()
@@ -127,13 +152,6 @@ impl<'a> Changes<'a> {
 
     pub(super) fn get(&self, resource: &str, namespace: &str, name: &str) -> Option<Value> {
         parsed(&self.state.get(&self.key(resource, namespace, name).ok()?)?.bytes()).ok()
-    }
-
-    pub(super) fn all(&self, resource: &str) -> Vec<Value> {
-        self.state
-            .list(&scope(resource, Some(self.cluster)), None)
-            .filter_map(|(_, object)| parsed(&object.bytes()).ok())
-            .collect()
     }
 
     pub(super) fn count(&self, resource: &str) -> u64 {

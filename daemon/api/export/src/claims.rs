@@ -7,15 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_api_kinds::permission_claim::PermissionClaim;
-use hanse_schema::export::{set_asked_places, shown_name};
+use hanse_schema::export::{BINDINGS, set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object, take_over};
-use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
 use super::changes::{Changes, Problem, listed};
+use super::dependency::Dependency;
 use super::offer::Offer;
 use hanse_api_kinds::binding::{Binding, Bindings, CLAIMED, Claim, crd_by_identity, hashed};
 use hanse_api_kinds::stored_object::{parsed, set_label};
@@ -31,13 +31,18 @@ pub fn requirement(export: &str, verb: &str) -> String {
     }
 }
 
-/// Reports an export's invalid claims, after the messages in `further`.
+/// Reports an export's invalid claims, after the messages in `further`. `own` is the object that shows the problem.
 pub(super) fn problem<'a>(
-    state: &State,
+    changes: &mut Changes<'_>,
+    own: (&str, &str),
     claims: impl Iterator<Item = PermissionClaim<'a>>,
     mut further: Vec<String>,
 ) -> Option<Problem> {
+    let state = changes.state;
     further.extend(claims.filter_map(|claim| {
+        if let Some(start) = claim.storage().filter(|storage| storage.ends_with(':')) {
+            changes.depends(own, Dependency::Identity(start));
+        }
         let why = match claim.storage() {
             None if claim.export.is_object() => "the export that it names is not there",
             None => "it is no built-in resource that can be claimed; give identityHash or export",
@@ -62,11 +67,8 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
         .filter(|decision| decision.is_accepted && !asked.iter().any(|claim| decision.decides(claim)))
         .map(|decision| format!("the accepted claim on {} matches nothing that the export asks for", decision.name()))
         .collect();
-    changes.set_condition(
-        binding,
-        "PermissionClaimsValid",
-        problem(changes.state, asked.iter().copied(), unasked).as_ref(),
-    );
+    let problem = problem(changes, (BINDINGS, metadata::name(binding)), asked.iter().copied(), unasked);
+    changes.set_condition(binding, "PermissionClaimsValid", problem.as_ref());
     binding["status"]["appliedPermissionClaims"] = applied;
     binding["status"]["exportPermissionClaims"] = listed(asked.iter().map(|claim| claim.json().clone()).collect());
     set_asked_places(binding, offer.map_or(&Value::Null, |offer| &*offer.object));

@@ -1,5 +1,7 @@
 //! The default APIBindings that a workspace gets from its type.
 
+use std::collections::BTreeSet;
+
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_api_kinds::type_spec::TypeSpec;
@@ -58,7 +60,7 @@ pub async fn first(
 }
 
 /// Adds the bindings and claims of the workspace's types: those with the lifecycle `Maintain`, or all while the
-/// workspace still waits for them.
+/// workspace still waits for them. `bindings` need not have all stored ones: it gets those that matter.
 pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     let is_new = waiting_description(changes).is_some();
     let (mut types, mut next) = (Vec::from_iter(type_of(changes.state, changes.cluster)), 0);
@@ -86,9 +88,15 @@ pub(super) fn maintain(changes: &Changes<'_>, bindings: &mut Vec<Value>) {
     }
 }
 
-/// Removes the initializer `system:apibindings` once all bindings are bound.
+/// Removes the initializer `system:apibindings` once all bindings are bound. `bindings` replace the stored ones of their
+/// names.
 pub(super) fn initialized(changes: &mut Changes<'_>, bindings: &[Value]) -> Result<(), ApiError> {
     let Some(mut description) = waiting_description(changes).filter(|_| are_bound(bindings)) else { return Ok(()) };
+    let changed: BTreeSet<&str> = bindings.iter().map(metadata::name).collect();
+    let stored = changes.services.crds.bindings(changes.state, changes.cluster);
+    if stored.iter().any(|binding| !binding.is_completed && !changed.contains(binding.name.as_str())) {
+        return Ok(());
+    }
     description["status"]["initializers"] =
         listed(pending(&description, &INITIALIZING).filter(|name| *name != INITIALIZER).map(Value::from).collect());
     logical_cluster::compute_status(&mut description);
@@ -110,15 +118,28 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     let path = changes.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
     let new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
     let (id, own) = (bound_export(&new), metadata::name(&new).to_owned());
-    if !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
-        bindings.push(new);
-    }
     // The name of a default binding derives from the provider's path at the time of its creation.
     let is_default = |other: &Value| {
         let path = text(&other["spec"]["reference"]["export"]["path"]);
         metadata::name(other)
             == metadata::name(&system::default_binding(changes.cluster, (cluster.as_str(), path), name))
     };
+    let stored = changes.services.crds.bindings(changes.state, changes.cluster);
+    let get = |name: &str| changes.get(BINDINGS, "", name);
+    let named = get(&own);
+    let default = match &named {
+        Some(named) if bound_export(named) == id && is_default(named) => None,
+        _ => stored.of_export(&id).filter_map(|other| get(&other.name)).find(|other| is_default(other)),
+    };
+    for known in named.into_iter().chain(default) {
+        if !bindings.iter().any(|other| metadata::name(other) == metadata::name(&known)) {
+            bindings.push(known);
+        }
+    }
+    let is_bound = stored.of_export(&id).next().is_some();
+    if !is_bound && !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
+        bindings.push(new);
+    }
     let Some(binding) = bindings.iter_mut().find(|other| bound_export(other) == id && is_default(other)) else {
         return;
     };

@@ -11,6 +11,7 @@ use hanse_store::state::{ROOT, State};
 use serde_json::{Map, Value, json};
 
 use super::changes::{Changes, listed, owned_by};
+use super::dependency::Dependency;
 use super::offer::Offer;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::status::ApiError;
@@ -48,12 +49,17 @@ pub(super) fn default_slice(changes: &mut Changes<'_>, export: &Value) -> Result
 pub(super) fn compute_slice_status(changes: &mut Changes<'_>, slice: &mut Value) {
     reference::pin(changes.state, slice);
     let pinned = reference::as_pinned(changes.state, slice);
-    let offer = Offer::referred(
-        changes.services,
-        changes.state,
-        changes.cluster,
-        &PathReference::of(&pinned["spec"]["export"]),
-    );
+    let export = PathReference::of(&pinned["spec"]["export"]);
+    let offer = Offer::referred(changes.services, changes.state, changes.cluster, &export);
+    let own = (SLICES, metadata::name(slice));
+    let dependency = match &offer {
+        Some(offer) => Dependency::Export(offer.id()),
+        None => Dependency::ExportNamed(export.name),
+    };
+    changes.depends(own, dependency);
+    if let Some(partition) = slice["spec"]["partition"].as_str() {
+        changes.depends_on(own, (PARTITIONS, "", partition));
+    }
     write_slice(changes, slice, offer.as_ref().map(|offer| (offer.origin.cluster.as_str(), &*offer.name)));
 }
 
@@ -88,6 +94,8 @@ pub(super) fn compute_set_status(changes: &mut Changes<'_>, set: &mut Value) -> 
     if metadata::is_deleting(set) {
         return Ok(());
     }
+    let partitions = Dependency::Deletion(changes.cluster.clone(), PARTITIONS.to_owned());
+    changes.depends((PARTITION_SETS, metadata::name(set)), partitions);
     let spec = set.get("spec").cloned().unwrap_or_default();
     let chooser = Selector::from_object(&spec["shardSelector"], "").unwrap_or_default();
     let mut regions = regions(changes.state);

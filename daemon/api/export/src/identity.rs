@@ -10,10 +10,13 @@ use hanse_schema::value::text;
 use serde_json::{Value, json};
 
 use super::changes::Changes;
+use super::dependency::Dependency;
+use super::endpoints::SLICES;
 use super::offer::Offer;
 use super::{claims, crd, endpoints};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::permission_claim::identity_hash;
+use hanse_api_publication::excerpt::EXPORTS;
 
 /// The namespace of the identity Secrets that the server creates.
 const NAMESPACE: &str = "kcp-system";
@@ -29,6 +32,11 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, export: &mut Value, old:
     }
     let [namespace, name] =
         ["namespace", "name"].map(|part| text(&export["spec"]["identity"]["secretRef"][part]).to_owned());
+    let own_name = metadata::name(export).to_owned();
+    let own = (EXPORTS, own_name.as_str());
+    changes.depends(own, Dependency::Export(format!("{}:{own_name}", changes.cluster)));
+    changes.depends_on(own, ("secrets", &namespace, &name));
+    changes.depends_on(own, (SLICES, "", &own_name));
     let secret = match changes.get("secrets", &namespace, &name) {
         None if !is_given => make_secret(changes, &name)?,
         stored => stored.unwrap_or_default(),
@@ -48,13 +56,16 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, export: &mut Value, old:
             claim["identityHash"] = Value::Null;
         }
         let named = claim.get("export").filter(|_| text(&claim["identityHash"]).is_empty());
+        if let Some(named) = named {
+            changes.depends(own, Dependency::ExportNamed(text(&named["name"]).to_owned()));
+        }
         if let Some(offer) = named.and_then(|named| {
             Offer::referred(changes.services, changes.state, changes.cluster, &PathReference::of(named))
         }) {
             claim["identityHash"] = offer.identity().into();
         }
     }
-    let problem = claims::problem(changes.state, PermissionClaim::all(export), Vec::new());
+    let problem = claims::problem(changes, own, PermissionClaim::all(export), Vec::new());
     changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
     let problem = crd::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
     changes.set_condition(export, "SchemasValid", problem.as_ref());

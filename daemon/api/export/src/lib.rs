@@ -18,10 +18,11 @@
 //!
 //! This crate must not know the verbs or routing: they call it.
 //!
-//! Reading order: `changes`, `offer`, `crd` with `breakage` and `transfer`, `claims`, `binding`, `identity`,
-//! `endpoints`, `write`, [`reconciler`].
+//! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage` and `transfer`, `claims`, `binding`,
+//! `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
 
 mod changes;
+mod dependency;
 pub mod system;
 
 pub mod offer;
@@ -39,6 +40,7 @@ mod identity;
 pub mod maximum;
 pub mod review;
 mod unbinding;
+mod work;
 
 pub mod reconciler;
 pub mod write;

@@ -1,7 +1,8 @@
 //! Reconciles bound CRDs, bindings, claim labels and endpoint slices. The runner runs it on the group's leader.
 //!
-//! Events enqueue logical clusters. A new leader's initial scan enqueues all that have an object of these kinds. The
-//! reconciler keeps no state that this scan cannot rebuild.
+//! An event enqueues its object, and those whose status depends on it. So the cost of a change does not grow with the
+//! number of other exports and bindings. A new leader's initial scan enqueues all objects of these kinds. The reconciler
+//! keeps no state that this scan cannot rebuild.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -14,12 +15,10 @@ use hanse_base::net::BoxFuture;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{self, Wake};
 use hanse_schema::export::{BINDINGS, BOUND_CRDS, provider_of};
-use hanse_schema::metadata;
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
-use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::transit::Transit;
 use hanse_store::txn::{Outcome, Refusal, Txn};
@@ -27,15 +26,17 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::changes::Changes;
+use super::dependency::{Dependencies, Dependency};
 use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
-use super::{binding, claims, crd, defaults, endpoints, identity, unbinding};
+use super::work::{KINDS, Work};
+use super::{claims, crd, endpoints};
 use hanse_api_context::services::Services;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::{EXPORT_LABEL, crds_scope, hashed};
-use hanse_api_kinds::crds::CRDS;
+use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, crds_scope, hashed};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::shard::SHARDS;
+use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
 use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
@@ -47,7 +48,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 const RETRY: Duration = Duration::from_secs(1);
 /// The maximum number of logical clusters in one step. Their transactions share log entries.
 const CLUSTERS_AT_ONCE: usize = 128;
-const KINDS: [&str; 4] = [BINDINGS, EXPORTS, SLICES, PARTITION_SETS];
 
 /// The reconciler for one leadership term.
 pub struct ExportReconciler {
@@ -55,24 +55,34 @@ pub struct ExportReconciler {
     /// The last revision whose events were processed; `None` before the initial scan.
     seen: Option<Revision>,
     regions: Vec<(Value, String)>,
-    /// Logical clusters of any region whose exports or schemas have changed.
-    providers: BTreeSet<ClusterId>,
+    /// Exports of any region, as `<logical cluster>:<name>`, whose bound CRDs may be outdated.
+    unserved: BTreeSet<String>,
     /// Exports, schemas and conversions that are stored but not in use, such as those from a provider's next home. No
     /// event of theirs tells when they come into use.
     unused: BTreeSet<Key>,
-    /// Providers with a schema that would break objects, and the time of the next check.
-    held_back: BTreeMap<ClusterId, Instant>,
-    /// Exports whose bindings and slices need reconciling.
+    /// Exports with a schema that would break objects, and the time of the next check.
+    held_back: BTreeMap<String, Instant>,
+    /// Exports whose dependents need reconciling.
     exports: BTreeSet<String>,
-    /// Bound CRDs that their export may no longer offer, and whether a binding has changed since they were last
-    /// checked.
-    unoffered: (BTreeSet<Key>, bool),
-    /// The work queue: logical clusters with their counts of consecutive rejected transactions. `last` is the
-    /// round-robin cursor.
-    due: BTreeMap<ClusterId, u32>,
+    /// Bound CRDs that their export may no longer offer.
+    unoffered: BTreeSet<Key>,
+    /// Bound CRDs that only a binding or a move keeps, by the label of their export's bindings.
+    kept: BTreeMap<String, BTreeSet<Key>>,
+    /// The work queue. `last` is the round-robin cursor.
+    due: BTreeMap<ClusterId, Work>,
     last: Option<ClusterId>,
-    /// Logical clusters that wait for an export, for a name, or for the deletion of their objects.
-    waiting: BTreeSet<ClusterId>,
+    dependencies: Dependencies,
+    examined: u64,
+}
+
+/// The work that a transaction does.
+struct Attempt {
+    cluster: ClusterId,
+    taken: Work,
+    /// Whether a smaller transaction is possible.
+    is_divisible: bool,
+    /// Whether the transaction may have left a part of `taken` undone.
+    is_partial: bool,
 }
 
 impl ExportReconciler {
@@ -82,15 +92,22 @@ impl ExportReconciler {
             services,
             seen: None,
             regions: Vec::new(),
-            providers: BTreeSet::new(),
+            unserved: BTreeSet::new(),
             unused: BTreeSet::new(),
             held_back: BTreeMap::new(),
             exports: BTreeSet::new(),
-            unoffered: (BTreeSet::new(), false),
+            unoffered: BTreeSet::new(),
+            kept: BTreeMap::new(),
             due: BTreeMap::new(),
             last: None,
-            waiting: BTreeSet::new(),
+            dependencies: Dependencies::default(),
+            examined: 0,
         }
+    }
+
+    /// The number of times that it has computed the status of an object, or checked the bound CRDs of an export.
+    pub fn examined(&self) -> u64 {
+        self.examined
     }
 
     /// Processes one batch of pending work. Returns true if none remains.
@@ -100,10 +117,15 @@ impl ExportReconciler {
     pub async fn step(&mut self) -> Result<bool, ApiError> {
         let home = Arc::clone(self.services.federation.local());
         self.note(&home.read_local());
-        self.providers
-            .extend(self.held_back.iter().filter(|(_, at)| **at <= Instant::now()).map(|(cluster, _)| cluster.clone()));
-        while let Some(provider) = self.providers.pop_first() {
-            self.serve(&home.read_local(), provider).await?;
+        let now = Instant::now();
+        let again = self.held_back.iter().filter(|(_, at)| **at <= now);
+        let again: Vec<String> = again.map(|(export, _)| export.clone()).collect();
+        for export in again {
+            self.serve(&export).await?;
+        }
+        while let Some(export) = self.unserved.pop_first() {
+            self.serve(&export).await?;
+            self.exports.insert(export);
         }
         let state = home.read_local();
         self.note(&state);
@@ -111,36 +133,26 @@ impl ExportReconciler {
         let after = self.last.take().map_or(Bound::Unbounded, Bound::Excluded);
         let in_turn = self.due.range((after, Bound::Unbounded)).chain(&self.due).map(|(cluster, _)| cluster.clone());
         let in_turn: Vec<ClusterId> = in_turn.take(CLUSTERS_AT_ONCE.min(self.due.len())).collect();
-        // Update a provider's bound CRDs first, or its export would report the schema as held back.
-        let in_turn: Vec<ClusterId> = in_turn.into_iter().filter(|cluster| !self.providers.contains(cluster)).collect();
         let mut submissions = Vec::new();
         for cluster in in_turn {
-            let refusals = self.due.remove(&cluster).unwrap_or_default();
-            if let Some(txn) = self.decide(&state, &cluster, refusals) {
-                submissions.push(((cluster.clone(), refusals), home.submit(txn)));
+            if let Some((attempt, txn)) = self.decide(&state, &cluster) {
+                submissions.push((attempt, home.submit(txn)));
             }
             self.last = Some(cluster);
             tokio::task::yield_now().await;
         }
-        let (clusters, outcomes): (Vec<_>, Vec<_>) = submissions.into_iter().unzip();
-        for ((cluster, refusals), outcome) in clusters.into_iter().zip(join_all(outcomes).await) {
-            match outcome {
-                Ok(Outcome::Done { .. }) => drop(self.due.insert(cluster, 0)),
-                Ok(Outcome::Refused(Refusal::Malformed { .. })) | Err(HomeError::TooLarge { .. }) => {
-                    tracing::warn!(%cluster, "the bindings of a workspace are too large for one transaction");
-                }
-                Ok(Outcome::Refused(_)) => drop(self.due.insert(cluster, refusals.saturating_add(1))),
-                Err(error) => return Err(error.into()),
-            }
+        let (attempts, outcomes): (Vec<_>, Vec<_>) = submissions.into_iter().unzip();
+        for (attempt, outcome) in attempts.into_iter().zip(join_all(outcomes).await) {
+            self.conclude(attempt, outcome)?;
         }
-        if self.due.is_empty() && std::mem::take(&mut self.unoffered.1) {
-            for key in std::mem::take(&mut self.unoffered.0) {
+        if self.due.is_empty() {
+            while let Some(key) = self.unoffered.pop_first() {
                 if !crd::collect(&self.services, &home.read_local(), &key).await? {
-                    self.unoffered.0.insert(key);
+                    self.kept.entry(hashed(key.name())).or_default().insert(key);
                 }
             }
         }
-        Ok(self.due.is_empty() && self.providers.is_empty())
+        Ok(self.due.is_empty() && self.unserved.is_empty())
     }
 
     /// A group without exports and bindings wakes for these kinds only. Otherwise any object may need a claim label.
@@ -151,7 +163,7 @@ impl ExportReconciler {
         let mut scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
         if scopes.iter().all(|scope| state.count(scope) == 0) {
             // The end of a move can free a bound CRD.
-            scopes.extend((!self.unoffered.0.is_empty()).then(Transit::scope));
+            scopes.extend((!self.kept.is_empty()).then(Transit::scope));
             wake::Changes::In(scopes, seen)
         } else {
             wake::Changes::Any(seen)
@@ -161,25 +173,7 @@ impl ExportReconciler {
     fn note(&mut self, state: &State) {
         match self.seen.replace(state.revision()).map(|seen| state.events_after(seen)) {
             Some(Ok(events)) => events.for_each(|event| self.enqueue_for(state, event)),
-            _ => {
-                self.all_with(state, &KINDS);
-                self.unoffered = (state.list(&crds_scope(), None).map(|(key, _)| key.clone()).collect(), true);
-                for resource in [EXPORTS, &copy::stored_as(EXPORTS)] {
-                    self.providers.extend(
-                        state
-                            .list(&scope(resource, None), None)
-                            .filter_map(|(key, _)| ClusterId::new(copy::original(key).1).ok()),
-                    );
-                    let all = scope(resource, None);
-                    self.unused
-                        .extend(state.list(&all, None).map(|(key, _)| key).filter(|key| !is_used(state, key)).cloned());
-                }
-                // A binding deleted at the end of the last term may have left labels behind, and a type may have
-                // changed.
-                if !self.providers.is_empty() {
-                    self.all_with(state, &[LOGICAL_CLUSTERS]);
-                }
-            }
+            _ => self.scan(state),
         }
         for key in std::mem::take(&mut self.unused).into_iter().filter(|key| state.get(key).is_some()) {
             if is_used(state, &key) {
@@ -190,123 +184,218 @@ impl ExportReconciler {
         }
     }
 
-    /// Enqueues what depends on an export, a schema or a conversion.
+    /// Enqueues everything.
+    fn scan(&mut self, state: &State) {
+        (self.dependencies, self.kept) = (Dependencies::default(), BTreeMap::new());
+        self.regions = endpoints::regions(state);
+        self.unoffered = state.list(&crds_scope(), None).map(|(key, _)| key.clone()).collect();
+        for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
+            for (key, _) in state.list(&all, None) {
+                self.unserved.insert(export_at(key));
+                self.unused.extend((!is_used(state, key)).then(|| key.clone()));
+            }
+        }
+        // A binding deleted at the end of the last term may have left labels behind, and a type may have changed.
+        let others = (!self.unserved.is_empty()).then_some(LOGICAL_CLUSTERS);
+        for all in KINDS.into_iter().chain(others).map(|resource| scope(resource, None)) {
+            for (key, _) in state.list(&all, None) {
+                self.work(key).is_whole = true;
+            }
+        }
+    }
+
+    /// Enqueues an export, or the exports that name a schema or a conversion.
     fn enqueue_users(&mut self, state: &State, key: &Key) {
         let (resource, origin) = copy::original(key);
-        self.providers.extend(ClusterId::new(origin));
         if resource == EXPORTS {
-            self.exports.insert(format!("{origin}:{}", key.name()));
-        } else {
-            self.all_naming(state, origin, key.name());
+            self.unserved.insert(export_at(key));
+        } else if let Ok(provider) = ClusterId::new(origin) {
+            let all = Origin::of(state, &provider).scope(EXPORTS);
+            self.unserved.extend(self.services.crds.exports_naming(state, &all, key.name()).iter().map(export_at));
         }
     }
 
     fn enqueue_for(&mut self, state: &State, event: &Event) {
-        let (key, cluster) = (&event.key, event.key.cluster());
+        let key = &event.key;
         match copy::original(key).0 {
             EXPORTS | SCHEMAS | CONVERSIONS => {
                 self.enqueue_users(state, key);
                 self.unused.extend((!is_used(state, key)).then(|| key.clone()));
             }
-            BOUND_CRDS => {
-                self.exports.insert(key.name().to_owned());
-                if event.kind == EventKind::Deleted {
-                    self.all_with(state, &[EXPORTS]);
+            BOUND_CRDS => self.enqueue_for_crd(event),
+            SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
+                for all in [SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
+                    state.list(&all, None).for_each(|(key, _)| self.enqueue(key.clone()));
                 }
             }
-            SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
-                self.all_with(state, &[SLICES, PARTITION_SETS])
-            }
             WORKSPACE_TYPES if String::from_utf8_lossy(&event.object.bytes()).contains("\"Maintain\"") => {
-                self.all_with(state, &[LOGICAL_CLUSTERS])
+                for (key, _) in state.list(&scope(LOGICAL_CLUSTERS, None), None) {
+                    self.work(key);
+                }
             }
-            BINDINGS => self.unoffered.1 = true,
-            resource if resource.starts_with(record::PREFIX) => self.unoffered.1 = true,
+            BINDINGS => {
+                let kept = event.object.label(EXPORT_LABEL).and_then(|label| self.kept.remove(label));
+                self.unoffered.extend(kept.into_iter().flatten());
+            }
+            _ if !self.kept.is_empty() && Transit::scope().contains(key) => {
+                self.unoffered.extend(std::mem::take(&mut self.kept).into_values().flatten());
+            }
             _ => {}
         }
-        let is_due = match key.resource() {
-            BINDINGS | EXPORTS | SCHEMAS | CONVERSIONS | SLICES | PARTITION_SETS | PARTITIONS => true,
-            // Also when it arrives from another group, whose reconciler may have left work.
-            LOGICAL_CLUSTERS if event.kind == EventKind::Modified || state.custody(&cluster).is_some() => true,
-            "secrets" if state.count(&scope(EXPORTS, Some(&cluster))) > 0 => true,
-            CRDS if self.waiting.contains(&cluster) => true,
-            _ if self.waiting.contains(&cluster) && state.cluster(&cluster).is_some_and(|own| own.deleting) => true,
-            storage if event.kind == EventKind::Deleted => {
-                provider_of(storage).is_some() && self.waiting.contains(&cluster)
+        self.enqueue_in_cluster(state, event);
+    }
+
+    fn enqueue_for_crd(&mut self, event: &Event) {
+        let (storage, export) = (event.key.namespace(), event.key.name());
+        self.exports.insert(export.to_owned());
+        if event.kind != EventKind::Modified {
+            let start = provider_of(storage).and_then(|provider| storage.strip_suffix(provider)).unwrap_or_default();
+            self.wake(&Dependency::Identity(start.to_owned()));
+        }
+        // The export may have offered it again in the meantime.
+        if event.kind == EventKind::Deleted {
+            self.unserved.insert(export.to_owned());
+        }
+    }
+
+    /// Enqueues the work that an event causes in its own logical cluster.
+    fn enqueue_in_cluster(&mut self, state: &State, event: &Event) {
+        let (key, cluster) = (&event.key, event.key.cluster());
+        let (resource, is_deleted) = (key.resource(), event.kind == EventKind::Deleted);
+        if KINDS.contains(&resource) {
+            self.enqueue(key.clone());
+        }
+        if resource == BINDINGS {
+            for object in event.previous.iter().chain([&event.object]) {
+                let binding = Binding::of(&parsed(&object.bytes()).unwrap_or_default());
+                self.work(key).labels.extend(binding.claims.into_iter().map(|claim| claim.storage));
             }
-            _ => claims::is_mislabelled(&self.services.crds.bindings(state, &cluster), key, &event.object),
-        };
-        if is_due {
-            self.due.entry(cluster).or_default();
         }
+        // Also when it arrives from another group, whose reconciler may have left work.
+        if resource == LOGICAL_CLUSTERS && (event.kind == EventKind::Modified || state.custody(&cluster).is_some()) {
+            self.work(key).is_whole = true;
+        }
+        if !is_deleted && claims::is_mislabelled(&self.services.crds.bindings(state, &cluster), key, &event.object) {
+            self.work(key).labels.insert(resource.to_owned());
+        }
+        // A PartitionSet also deletes the Partitions that name it as their owner without cause.
+        if is_deleted || resource == PARTITIONS {
+            self.wake(&Dependency::Deletion(cluster.clone(), resource.to_owned()));
+        }
+        if state.cluster(&cluster).is_some_and(|own| own.deleting) {
+            self.wake(&Dependency::Ending(cluster.clone()));
+        }
+        self.wake(&Dependency::Object(key.clone()));
+        self.wake(&Dependency::Content(cluster));
     }
 
-    fn all_with(&mut self, state: &State, resources: &[&str]) {
-        for resource in resources {
-            self.due.extend(state.list(&scope(resource, None), None).map(|(key, _)| (key.cluster(), 0)));
-        }
+    /// Enqueues the logical cluster of a key, and returns its work.
+    fn work(&mut self, key: &Key) -> &mut Work {
+        self.due.entry(key.cluster()).or_default()
     }
 
-    /// Enqueues the exports of a provider that refer to a schema.
-    fn all_naming(&mut self, state: &State, provider: &str, schema: &str) {
-        let Ok(provider) = ClusterId::new(provider) else { return };
-        for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
-            let offer = Offer::find(&self.services, state, &provider, key.name());
-            let offer = offer.filter(|offer| offer.resources().any(|resource| resource.schema == schema));
-            self.exports.extend(offer.map(|offer| offer.id()));
-        }
+    fn enqueue(&mut self, key: Key) {
+        self.work(&key).objects.insert(key);
+    }
+
+    fn wake(&mut self, dependency: &Dependency) {
+        self.dependencies.take(dependency).into_iter().for_each(|key| self.enqueue(key));
     }
 
     /// Enqueues everything that depends on the changed exports.
     fn spread(&mut self, state: &State) {
-        let exports = std::mem::take(&mut self.exports);
-        if exports.is_empty() {
-            return;
+        for export in std::mem::take(&mut self.exports) {
+            self.unoffered.extend(self.services.crds.bound_crds_of(state, &export));
+            if let Some((_, name)) = export.rsplit_once(':') {
+                self.wake(&Dependency::ExportNamed(name.to_owned()));
+            }
+            self.wake(&Dependency::Export(export));
         }
-        let labels: BTreeSet<String> = exports.iter().map(|export| hashed(export)).collect();
-        for all in [BINDINGS, SLICES].map(|resource| scope(resource, None)) {
-            let referring = state
-                .list(&all, None)
-                .filter(|(_, object)| object.label(EXPORT_LABEL).is_some_and(|label| labels.contains(label)));
-            self.due.extend(referring.map(|(key, _)| (key.cluster(), 0)));
-        }
-        self.due.extend(self.waiting.iter().map(|cluster| (cluster.clone(), 0)));
-        self.unoffered.0.extend(
-            state.list(&crds_scope(), None).map(|(key, _)| key).filter(|key| exports.contains(key.name())).cloned(),
-        );
-        self.unoffered.1 = true;
     }
 
-    async fn serve(&mut self, state: &State, provider: ClusterId) -> Result<(), ApiError> {
+    /// Updates the bound CRDs of an export.
+    async fn serve(&mut self, export: &str) -> Result<(), ApiError> {
+        let (state, begun) = (self.services.federation.local().read_local(), Instant::now());
+        let provider = export.rsplit_once(':').and_then(|(provider, _)| ClusterId::new(provider).ok());
         // A copy can arrive before the tree names its logical cluster.
-        let is_known = state.home_of(&provider).is_some() || state.tree().get(&provider).is_some();
-        let (mut is_done, begun) = (is_known, Instant::now());
-        for (key, _) in state.list(&Origin::of(state, &provider).scope(EXPORTS), None) {
-            if let Some(offer) = Offer::find(&self.services, state, &provider, key.name()) {
-                is_done &= crd::update(&self.services, state, &offer).await?;
-            }
+        let mut is_done = provider.is_none_or(|id| state.home_of(&id).is_some() || state.tree().get(&id).is_some());
+        if let Some(offer) = Offer::named(&self.services, &state, export) {
+            is_done &= crd::update(&self.services, &state, &offer).await?;
         }
-        self.held_back.remove(&provider);
+        self.examined += 1;
+        self.held_back.remove(export);
         if !is_done {
-            self.held_back.insert(provider, Instant::now() + RETRY + begun.elapsed() * 100);
+            self.held_back.insert(export.to_owned(), Instant::now() + RETRY + begun.elapsed() * 100);
+        }
+        tokio::task::coop::consume_budget().await;
+        Ok(())
+    }
+
+    /// Takes the next part of a logical cluster's work. Returns its transaction, if it needs one.
+    fn decide(&mut self, state: &State, cluster: &ClusterId) -> Option<(Attempt, Txn)> {
+        let mut work = self.due.remove(cluster)?;
+        if state.cluster(cluster).is_none() {
+            work.objects.iter().for_each(|key| self.dependencies.set(key, Vec::new()));
+            return None;
+        }
+        let services = Arc::clone(&self.services);
+        let mut changes = Changes::new(&services, state, cluster);
+        let mut taken = Work { refusals: work.refusals, ..Work::default() };
+        // An export's bound CRDs come first, or it would report the schema as held back.
+        let is_ready = |key: &Key| key.resource() != EXPORTS || !self.unserved.contains(&export_at(key));
+        let built = work.next(&mut changes, &mut taken, is_ready);
+        let (is_divisible, is_partial) = (taken.objects.len() > 1, changes.is_full());
+        taken.objects.extend(changes.dependencies.keys().cloned());
+        for key in &taken.objects {
+            self.dependencies.set(key, changes.dependencies.remove(key).unwrap_or_default());
+        }
+        self.examined += taken.objects.len() as u64;
+        if !work.is_empty() {
+            work.refusals = work.refusals.saturating_sub(1);
+            self.due.insert(cluster.clone(), work);
+        }
+        let attempt = Attempt { cluster: cluster.clone(), taken, is_divisible, is_partial };
+        if let Err(failure) = built {
+            self.divide(attempt, &failure.message());
+            return None;
+        }
+        (!changes.txn.operations.is_empty()).then_some((attempt, changes.txn))
+    }
+
+    fn conclude(&mut self, attempt: Attempt, outcome: Result<Outcome, HomeError>) -> Result<(), ApiError> {
+        match outcome {
+            // The events of the transaction enqueue its objects again.
+            Ok(Outcome::Done { .. }) => {
+                let work = self.due.entry(attempt.cluster).or_default();
+                work.refusals = 0;
+                if attempt.is_partial {
+                    work.add(attempt.taken);
+                }
+            }
+            Ok(Outcome::Refused(Refusal::Malformed { .. })) | Err(HomeError::TooLarge { .. }) => {
+                self.divide(attempt, "they are too large for one transaction");
+            }
+            Ok(Outcome::Refused(_)) => self.repeat(attempt),
+            Err(error) => return Err(error.into()),
         }
         Ok(())
     }
 
-    fn decide(&mut self, state: &State, cluster: &ClusterId, refusals: u32) -> Option<Txn> {
-        self.waiting.remove(cluster);
-        state.cluster(cluster)?;
-        let mut changes = Changes::new(&self.services, state, cluster);
-        // Among many objects, one is always being written. A smaller transaction is less likely to conflict.
-        changes.operations_max = changes.operations_max.checked_shr(refusals).unwrap_or_default().max(1);
-        if let Err(failure) = reconcile(&mut changes) {
-            tracing::warn!(%cluster, why = failure.message(), "the exports and bindings of a workspace cannot be brought up to date");
-            return None;
+    /// Enqueues the work of a failed transaction again, for a smaller one.
+    fn repeat(&mut self, Attempt { cluster, taken, .. }: Attempt) {
+        let work = self.due.entry(cluster).or_default();
+        work.refusals = taken.refusals.saturating_add(1);
+        work.add(taken);
+    }
+
+    /// Handles a failure that would recur. In the end only the object that causes it is left out, until its next event.
+    fn divide(&mut self, attempt: Attempt, why: &str) {
+        if attempt.is_divisible {
+            self.repeat(attempt);
+        } else {
+            let cluster = attempt.cluster;
+            tracing::warn!(%cluster, why, "the exports and bindings of a workspace cannot be brought up to date");
         }
-        if changes.waits {
-            self.waiting.insert(cluster.clone());
-        }
-        Some(changes.txn).filter(|txn| !txn.operations.is_empty())
     }
 }
 
@@ -337,35 +426,7 @@ fn is_used(state: &State, key: &Key) -> bool {
     ClusterId::new(origin).is_ok_and(|id| Origin::of(state, &id).key(resource, key.name()).as_ref() == Some(key))
 }
 
-/// Builds the next transaction for one logical cluster. Relabelling gets its own transaction, so that no key is written
-/// twice.
-fn reconcile(changes: &mut Changes<'_>) -> Result<(), ApiError> {
-    unbinding::remove_unserved(changes);
-    if changes.txn.operations.is_empty() {
-        let all = changes.state.cluster_resources(changes.cluster).map(str::to_owned).collect();
-        claims::relabel(changes, &all);
-    }
-    if !changes.txn.operations.is_empty() {
-        return Ok(());
-    }
-    let mut bindings = changes.all(BINDINGS);
-    defaults::maintain(changes, &mut bindings);
-    binding::compute_status(changes, &mut bindings);
-    defaults::initialized(changes, &bindings)?;
-    for object in bindings {
-        if metadata::is_deleting(&object) { unbinding::step(changes, object) } else { changes.put(BINDINGS, object) }?;
-    }
-    for resource in [EXPORTS, SLICES, PARTITION_SETS] {
-        for old in changes.all(resource) {
-            let mut object = old.clone();
-            match resource {
-                _ if changes.is_full() => return Ok(()),
-                EXPORTS => identity::compute_status(changes, &mut object, &old)?,
-                SLICES => endpoints::compute_slice_status(changes, &mut object),
-                _ => endpoints::compute_set_status(changes, &mut object)?,
-            }
-            changes.put(resource, object)?;
-        }
-    }
-    Ok(())
+/// `<logical cluster>:<name>`, for the key of an export or of its copy.
+fn export_at(key: &Key) -> String {
+    format!("{}:{}", copy::original(key).1, key.name())
 }

@@ -28,8 +28,9 @@ use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
 use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
-/// The maximum number of bindings in a workspace, because each write of one recomputes all. Creating more returns 403.
-const BINDINGS_MAX: u64 = 1_000;
+/// The maximum number of bindings in a workspace, because its discovery documents list them all. Creating more returns
+/// 403.
+const BINDINGS_MAX: u64 = 20_000;
 
 /// Completes an object that has passed admission. `old` is null for a creation.
 ///
@@ -163,8 +164,7 @@ async fn own_kind(
         }
         BINDINGS => {
             let is_forced = metadata::is_deleting(object) && !binding::is_held(object);
-            let mut all = changes.all(BINDINGS);
-            all.retain(|other| metadata::name(other) != metadata::name(object));
+            let mut all = binding::related(&changes, std::slice::from_ref(object));
             all.push(object.take());
             binding::compute_status(&mut changes, &mut all);
             *object = all.pop().unwrap_or_default();

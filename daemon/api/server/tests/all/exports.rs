@@ -3,6 +3,7 @@
 mod binding;
 mod claims;
 mod copies;
+mod costs;
 mod deletion;
 mod fair_copies;
 mod growth;
