@@ -13,10 +13,10 @@ use hanse_store::txn::Precondition;
 use serde_json::{Value, json};
 
 use super::changes::{Changes, Problem, listed};
-use super::claims;
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::dependency::Dependency;
 use super::offer::{Offer, Resource};
+use super::{claims, shortage};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
 use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
@@ -193,10 +193,13 @@ impl<'a> Party<'a> {
         for resource in offer.resources() {
             let (storage, schema) = (resource.key.namespace(), resource.schema);
             let Some(crd) = state.get(&resource.key) else {
-                problems.push((
-                    "APIResourceSchemaInvalid",
-                    format!("the schema {schema} is missing, or cannot be served: tell the export's owner"),
-                ));
+                problems.push(match shortage::message(state, &self.export) {
+                    Some(why) => (shortage::REASON, format!("this region cannot serve {schema}: {why}")),
+                    None => (
+                        "APIResourceSchemaInvalid",
+                        format!("the schema {schema} is missing, or cannot be served: tell the export's owner"),
+                    ),
+                });
                 continue;
             };
             if !self.bound.contains_key(storage)
@@ -209,10 +212,10 @@ impl<'a> Party<'a> {
             let [served, uid, versions] =
                 [SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS].map(|key| crd.label(key).unwrap_or_default());
             if is_behind(state, offer, &resource) {
-                problems.push((
-                    "SchemaHeldBack",
-                    format!("this region keeps {served} as it was: {schema} is missing, or it or its APIConversion would break stored objects"),
-                ));
+                let why = shortage::message(state, &self.export).unwrap_or_else(|| {
+                    format!("{schema} is missing, or it or its APIConversion would break stored objects")
+                });
+                problems.push(("SchemaHeldBack", format!("this region keeps {served} as it was: {why}")));
             }
             let (schema, versions) = (
                 json!({"name": served, "UID": uid, "identityHash": offer.identity()}),

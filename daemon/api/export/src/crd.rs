@@ -9,17 +9,19 @@ use hanse_schema::crd::compile::Crd;
 use hanse_schema::export;
 use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
+use hanse_store::home::HomeError;
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object};
 use hanse_store::state::State;
 use hanse_store::transit::Transit;
-use hanse_store::txn::{Outcome, Precondition};
+use hanse_store::txn::{Outcome, Precondition, Txn};
 use serde_json::{Value, json};
 
 use super::breakage;
 use super::changes::{Changes, Problem};
 use super::offer::names_schema;
 use super::offer::{Offer, Resource};
+use super::shortage::{self, Shortage};
 use hanse_api_authn::user::User;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_context::services::Services;
@@ -45,8 +47,16 @@ const FENCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for the local copy of an export to catch up with a change at its home.
 const COPY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Waits until a just-written export is visible here, and creates its missing bound CRDs. The export may be in this
-/// region or in a reachable one.
+/// The end of an attempt to store a bound CRD.
+enum Progress {
+    Stored,
+    /// It would break objects, or another write came between.
+    HeldBack,
+    Refused(Shortage),
+}
+
+/// Waits until a just-written export is visible here, and creates its missing bound CRDs if the group has room for
+/// them. The export may be in this region or in a reachable one.
 pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, name: &str) -> Result<(), ApiError> {
     let home = services.federation.local();
     let newest = services.policies.last_known(cluster, user, Freshness::Newest).await?.definitions();
@@ -70,25 +80,39 @@ pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, nam
         // An acknowledged binding must be recognized as a successor, or unbinding would delete the objects.
         return Err(ApiError::Unavailable(format!("the export {name} is on its way to this region, please try again")));
     };
-    let state = home.read_local();
+    let (state, id) = (home.read_local(), offer.id());
+    if shortage::message(&state, &id).is_some() {
+        return Ok(());
+    }
     for resource in offer.resources().filter(|resource| state.get(&resource.key).is_none()) {
-        if let Some(crd) = desired(&state, &offer, &resource) {
-            store(services, &state, &resource.key, &crd).await?;
+        let Some(crd) = desired(&state, &offer, &resource) else { continue };
+        if let Progress::Refused(refused) = store_budgeted(services, &state, &resource.key, &crd).await? {
+            return shortage::report(services, &id, Some(&refused)).await;
         }
     }
     Ok(())
 }
 
-/// Updates the bound CRDs of an export. Returns false if one stays unchanged, as when the change would break stored
-/// objects.
-pub(super) async fn update(services: &Services, state: &State, offer: &Offer) -> Result<bool, ApiError> {
-    let mut is_done = true;
+/// Updates the bound CRDs of an export. Returns false if one is held back, as when the change would break stored
+/// objects. Also returns the first refusal for lack of room.
+pub(super) async fn update(
+    services: &Services,
+    state: &State,
+    offer: &Offer,
+) -> Result<(bool, Option<Shortage>), ApiError> {
+    let (mut is_done, mut first) = (true, None);
     for resource in offer.resources() {
         let Some(crd) = desired(state, offer, &resource) else { continue };
         let broken = breakage::here(services, state, &offer.id(), &crd["spec"], Revision::default()).await;
-        is_done &= broken.is_empty() && switch(services, state, &resource.key, &crd).await?;
+        let progress =
+            if broken.is_empty() { switch(services, state, &resource.key, &crd).await? } else { Progress::HeldBack };
+        match progress {
+            Progress::Stored => {}
+            Progress::HeldBack => is_done = false,
+            Progress::Refused(refused) => first = first.or(Some(refused)),
+        }
     }
-    Ok(is_done)
+    Ok((is_done, first))
 }
 
 /// Stores a bound CRD that is compatible with the objects of `checked`, if it is also compatible with those written
@@ -97,17 +121,24 @@ pub(super) async fn update(services: &Services, state: &State, offer: &Offer) ->
 /// No precondition can cover the objects of all consumers. But each write has the revision of its CRD as a
 /// precondition. A fence on the old CRD therefore rejects the writes in flight, and blocks new ones until the remaining
 /// objects are checked.
-async fn switch(services: &Services, checked: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
-    let Some(held) = checked.get(key) else { return store(services, checked, key, crd).await };
+async fn switch(services: &Services, checked: &State, key: &Key, crd: &Value) -> Result<Progress, ApiError> {
+    let Some(held) = checked.get(key) else { return store_budgeted(services, checked, key, crd).await };
+    if let Some(refused) = Shortage::of_budget(services, &put(services, checked, key, crd).operations) {
+        return Ok(Progress::Refused(refused));
+    }
     let old = parsed(&held.bytes())?;
     let mut fenced = old.clone();
     set_label(&mut fenced, FENCE, &services.clock.wall_ms().to_string());
     if !store(services, checked, key, &fenced).await? {
-        return Ok(false);
+        return Ok(Progress::HeldBack);
     }
     let state = services.federation.local().read_linearizable().await?;
     let fits = breakage::here(services, &state, key.name(), &crd["spec"], checked.revision()).await.is_empty();
-    Ok(store(services, &state, key, if fits { crd } else { &old }).await? && fits)
+    let progress = if fits { store_budgeted(services, &state, key, crd).await? } else { Progress::HeldBack };
+    if !matches!(progress, Progress::Stored) {
+        store(services, &state, key, &old).await?;
+    }
+    Ok(progress)
 }
 
 /// Whether writes must wait for a [`switch`]. A fence left by a lost leader expires.
@@ -189,6 +220,10 @@ pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Probl
             Some(("APIResourceSchemaNotFound", format!("the APIResourceSchema {schema} is missing")))
         } else if by_storage(resource.group, resource.plural).is_some() {
             Some(("APIResourceSchemaInvalid", format!("{schema} defines a built-in resource")))
+        } else if (state.get(&resource.key).is_none() || is_behind(state, offer, &resource))
+            && let Some(why) = shortage::message(state, &offer.id())
+        {
+            Some((shortage::REASON, format!("this region cannot serve {schema}: {why}")))
         } else if is_behind(state, offer, &resource) && names_schema(old, schema) {
             Some(("SchemaHeldBack", format!("{schema} or its APIConversion would break stored objects of this region")))
         } else {
@@ -236,9 +271,31 @@ pub(super) async fn collect(services: &Services, state: &State, key: &Key) -> Re
     Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
 }
 
+/// Stores a bound CRD if it fits its provider's budgets, and the group takes it.
+async fn store_budgeted(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<Progress, ApiError> {
+    let txn = put(services, state, key, crd);
+    // This check keeps a large transaction that would fail out of the log.
+    if let Some(refused) = Shortage::of_budget(services, &txn.operations) {
+        return Ok(Progress::Refused(refused));
+    }
+    let Ok(txn) = txn.budgeted(state, services.workspaces.budgets) else { return Ok(Progress::HeldBack) };
+    match services.federation.local().submit(txn).await {
+        Ok(Outcome::Done { .. }) => Ok(Progress::Stored),
+        Ok(Outcome::Refused(_)) => Ok(Progress::HeldBack),
+        Err(error @ HomeError::StorageFull { .. }) => Ok(Progress::Refused(Shortage::of_room(error))),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Stores a bound CRD whatever the budgets say: to set or lift a fence, or for a consumer that moves here.
 pub(super) async fn store(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
+    let txn = put(services, state, key, crd);
+    Ok(matches!(services.federation.local().submit(txn).await?, Outcome::Done { .. }))
+}
+
+fn put(services: &Services, state: &State, key: &Key, crd: &Value) -> Txn {
     let cluster = key.cluster();
     let mut changes = Changes::new(services, state, &cluster);
     changes.put_draft(key.clone(), Draft::of(crd).unwrap_or_default());
-    Ok(matches!(services.federation.local().submit(changes.txn).await?, Outcome::Done { .. }))
+    changes.txn
 }

@@ -129,7 +129,7 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     let named = get(&own);
     let default = match &named {
         Some(named) if bound_export(named) == id && is_default(named) => None,
-        _ => stored.of_export(&id).filter_map(|other| get(&other.name)).find(|other| is_default(other)),
+        _ => stored.of_export(&id).filter_map(|other| get(&other.name)).find(is_default),
     };
     for known in named.into_iter().chain(default) {
         if !bindings.iter().any(|other| metadata::name(other) == metadata::name(&known)) {

@@ -18,8 +18,8 @@
 //!
 //! This crate must not know the verbs or routing: they call it.
 //!
-//! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage` and `transfer`, `claims`, `binding`,
-//! `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
+//! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage`, `shortage` and `transfer`, `claims`,
+//! `binding`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
 
 mod changes;
 mod dependency;
@@ -29,6 +29,7 @@ pub mod offer;
 
 pub mod breakage;
 pub mod crd;
+mod shortage;
 pub mod transfer;
 
 pub mod claims;

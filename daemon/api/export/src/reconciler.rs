@@ -29,6 +29,7 @@ use super::changes::Changes;
 use super::dependency::{Dependencies, Dependency};
 use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
+use super::shortage::{self, Shortage};
 use super::work::{KINDS, Work};
 use super::{claims, crd, endpoints};
 use hanse_api_context::services::Services;
@@ -44,7 +45,7 @@ use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
 /// The minimum pause between steps, which batches a burst of events. After a longer step the pause is as long as the
 /// step, up to `RETRY`, so that requests keep a core.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The longest pause, and the least time between two checks of a schema that is held back.
+/// The longest pause, and the least time between two checks of a schema that is held back or refused.
 const RETRY: Duration = Duration::from_secs(1);
 /// The maximum number of logical clusters in one step. Their transactions share log entries.
 const CLUSTERS_AT_ONCE: usize = 128;
@@ -62,6 +63,13 @@ pub struct ExportReconciler {
     unused: BTreeSet<Key>,
     /// Exports with a schema that would break objects, and the time of the next check.
     held_back: BTreeMap<String, Instant>,
+    /// Exports with a bound CRD that the group has no room for. `refused_last` is the round-robin cursor.
+    refused: BTreeMap<String, Shortage>,
+    refused_last: String,
+    /// Work that needs memory or disk.
+    postponed: BTreeMap<ClusterId, Work>,
+    /// The time of the next check of `refused` and `postponed`; `None` while both are empty.
+    retry_at: Option<Instant>,
     /// Exports whose dependents need reconciling.
     exports: BTreeSet<String>,
     /// Bound CRDs that their export may no longer offer.
@@ -95,6 +103,10 @@ impl ExportReconciler {
             unserved: BTreeSet::new(),
             unused: BTreeSet::new(),
             held_back: BTreeMap::new(),
+            refused: BTreeMap::new(),
+            refused_last: String::new(),
+            postponed: BTreeMap::new(),
+            retry_at: None,
             exports: BTreeSet::new(),
             unoffered: BTreeSet::new(),
             kept: BTreeMap::new(),
@@ -122,6 +134,9 @@ impl ExportReconciler {
         let again: Vec<String> = again.map(|(export, _)| export.clone()).collect();
         for export in again {
             self.serve(&export).await?;
+        }
+        if self.retry_at.take_if(|at| *at <= now).is_some() {
+            self.retry().await?;
         }
         while let Some(export) = self.unserved.pop_first() {
             self.serve(&export).await?;
@@ -152,7 +167,32 @@ impl ExportReconciler {
                 }
             }
         }
+        let lacks_room = !self.refused.is_empty() || !self.postponed.is_empty();
+        self.retry_at = lacks_room.then_some(self.retry_at.unwrap_or(Instant::now() + RETRY));
         Ok(self.due.is_empty() && self.unserved.is_empty())
+    }
+
+    /// Takes up what was refused, where room has returned. Stops at the first export that is refused again.
+    async fn retry(&mut self) -> Result<(), ApiError> {
+        if self.services.federation.local().has_room() {
+            for (cluster, work) in std::mem::take(&mut self.postponed) {
+                self.due.entry(cluster).or_default().add(work);
+            }
+        }
+        let mut in_turn: Vec<String> = self.refused.keys().cloned().collect();
+        let first = in_turn.partition_point(|export| *export <= self.refused_last);
+        in_turn.rotate_left(first);
+        for export in in_turn {
+            if self.refused.get(&export).is_some_and(|refused| refused.persists(&self.services)) {
+                continue;
+            }
+            self.serve(&export).await?;
+            if self.refused.contains_key(&export) {
+                self.refused_last = export;
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// A group without exports and bindings wakes for these kinds only. Otherwise any object may need a claim label.
@@ -195,6 +235,9 @@ impl ExportReconciler {
                 self.unused.extend((!is_used(state, key)).then(|| key.clone()));
             }
         }
+        for (_, stored) in state.list(&scope(shortage::RECORDS, None), None) {
+            self.unserved.extend(shortage::export_of(stored));
+        }
         // A binding deleted at the end of the last term may have left labels behind, and a type may have changed.
         let others = (!self.unserved.is_empty()).then_some(LOGICAL_CLUSTERS);
         for all in KINDS.into_iter().chain(others).map(|resource| scope(resource, None)) {
@@ -223,6 +266,14 @@ impl ExportReconciler {
                 self.unused.extend((!is_used(state, key)).then(|| key.clone()));
             }
             BOUND_CRDS => self.enqueue_for_crd(event),
+            shortage::RECORDS => {
+                let export = shortage::export_of(&event.object);
+                // A request has met the refusal first.
+                let is_new = |export: &String| event.kind != EventKind::Deleted && !self.refused.contains_key(export);
+                let new = export.clone().filter(is_new);
+                self.unserved.extend(new);
+                self.exports.extend(export);
+            }
             SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
                 for all in [SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
                     state.list(&all, None).for_each(|(key, _)| self.enqueue(key.clone()));
@@ -252,8 +303,8 @@ impl ExportReconciler {
             let start = provider_of(storage).and_then(|provider| storage.strip_suffix(provider)).unwrap_or_default();
             self.wake(&Dependency::Identity(start.to_owned()));
         }
-        // The export may have offered it again in the meantime.
-        if event.kind == EventKind::Deleted {
+        // The export may offer a deleted one again, and a consumer may have brought a refused one along.
+        if event.kind == EventKind::Deleted || event.kind == EventKind::Added && self.refused.contains_key(export) {
             self.unserved.insert(export.to_owned());
         }
     }
@@ -318,13 +369,19 @@ impl ExportReconciler {
         let (state, begun) = (self.services.federation.local().read_local(), Instant::now());
         let provider = export.rsplit_once(':').and_then(|(provider, _)| ClusterId::new(provider).ok());
         // A copy can arrive before the tree names its logical cluster.
-        let mut is_done = provider.is_none_or(|id| state.home_of(&id).is_some() || state.tree().get(&id).is_some());
-        if let Some(offer) = Offer::named(&self.services, &state, export) {
-            is_done &= crd::update(&self.services, &state, &offer).await?;
-        }
+        let is_known = provider.is_none_or(|id| state.home_of(&id).is_some() || state.tree().get(&id).is_some());
+        let (is_current, refused) = match Offer::named(&self.services, &state, export) {
+            Some(offer) => crd::update(&self.services, &state, &offer).await?,
+            None => (true, None),
+        };
+        shortage::report(&self.services, export, refused.as_ref()).await?;
+        match refused {
+            Some(refused) => self.refused.insert(export.to_owned(), refused),
+            None => self.refused.remove(export),
+        };
         self.examined += 1;
         self.held_back.remove(export);
-        if !is_done {
+        if !is_known || !is_current {
             self.held_back.insert(export.to_owned(), Instant::now() + RETRY + begun.elapsed() * 100);
         }
         tokio::task::coop::consume_budget().await;
@@ -376,6 +433,9 @@ impl ExportReconciler {
                 self.divide(attempt, "they are too large for one transaction");
             }
             Ok(Outcome::Refused(_)) => self.repeat(attempt),
+            // Smaller transactions let the changes pass that need no room.
+            Err(HomeError::StorageFull { .. }) if attempt.is_divisible => self.repeat(attempt),
+            Err(HomeError::StorageFull { .. }) => self.postponed.entry(attempt.cluster).or_default().add(attempt.taken),
             Err(error) => return Err(error.into()),
         }
         Ok(())
@@ -414,7 +474,8 @@ impl Reconciler for ExportReconciler {
             if !is_done {
                 return Ok(Wake::after(pause));
             }
-            let timeout = self.held_back.values().min().map(|at| at.saturating_duration_since(Instant::now()));
+            let next = self.held_back.values().chain(&self.retry_at).min();
+            let timeout = next.map(|at| at.saturating_duration_since(Instant::now()));
             Ok(Wake { pause, timeout, changes: Some(self.changes()), signal: None })
         })
     }

@@ -7,8 +7,11 @@ use serde_json::Value;
 
 use super::binding::{FINALIZER, remaining};
 use super::changes::Changes;
+use super::crd::SCHEMA_NAME;
+use super::dependency::Dependency;
+use super::offer::Offer;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::Binding;
+use hanse_api_kinds::binding::{Binding, crd_key};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
@@ -16,12 +19,19 @@ use hanse_api_publication::excerpt::scope;
 /// nothing. Deleting the workspace deletes the objects under either policy.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), ApiError> {
     let binding = Binding::of(&object);
-    let problem = match remaining(changes, &binding).join(", ") {
-        left if left.is_empty() => None,
-        left if binding.deletes || changes.is_ending() => {
+    let successor = unready_successor(changes, &binding);
+    let problem = match (remaining(changes, &binding).join(", "), &successor) {
+        (left, _) if left.is_empty() => None,
+        (left, Some(next)) => Some((
+            "WaitingForSuccessor",
+            format!(
+                "{left}: the APIBinding {next} takes them over when it has its schema; see its conditions, or delete it"
+            ),
+        )),
+        (left, None) if binding.deletes || changes.is_ending() => {
             Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}")))
         }
-        left => Some((
+        (left, None) => Some((
             "WaitingForSuccessor",
             format!("{left}: bind an export with the same schema and identity, or set deletionPolicy to Delete"),
         )),
@@ -34,8 +44,33 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), A
             return Ok(());
         }
     }
-    binding.resources.iter().filter(|_| binding.deletes).try_for_each(|storage| delete_all(changes, storage))?;
+    let deletes = binding.deletes && successor.is_none();
+    binding.resources.iter().filter(|_| deletes).try_for_each(|storage| delete_all(changes, storage))?;
     changes.put(BINDINGS, object)
+}
+
+/// The name of a binding that is no successor yet only because the group lacks its bound CRD: that is refused, or its
+/// schema is on the way. The objects must wait for it, and the terminating binding depends on it.
+fn unready_successor(changes: &mut Changes<'_>, binding: &Binding) -> Option<String> {
+    let (services, state) = (changes.services, changes.state);
+    let (provider, _) = binding.export.rsplit_once(':').filter(|_| !binding.resources.is_empty())?;
+    let served = |storage: &str, export: &str| state.get(&crd_key(storage, export)?)?.label(SCHEMA_NAME);
+    let is_unready = |offer: Offer| {
+        offer.resources().any(|resource| {
+            let (storage, schema) = (resource.key.namespace(), Some(resource.schema));
+            binding.resources.iter().any(|own| own == storage)
+                && served(storage, &binding.export) == schema
+                && served(storage, resource.key.name()) != schema
+        })
+    };
+    let stored = services.crds.bindings(state, changes.cluster);
+    let next = stored
+        .waiting_for(provider)
+        .find(|other| Offer::named(services, state, &other.export).is_some_and(is_unready))?;
+    let own = (BINDINGS, binding.name.as_str());
+    changes.depends_on(own, (BINDINGS, "", &next.name));
+    changes.depends(own, Dependency::Export(next.export.clone()));
+    Some(next.name.clone())
 }
 
 /// Deletes the objects that no binding serves from a terminating logical cluster. No client can reach them to remove

@@ -8,14 +8,16 @@ use hanse_schema::export::{BINDINGS, GROUP, bound_export};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
+use hanse_store::object::Draft;
 use hanse_store::state::State;
-use hanse_store::txn::Precondition;
-use serde_json::Value;
+use hanse_store::txn::{Precondition, Refusal};
+use serde_json::{Value, json};
 
 use super::changes::{Changes, canonical};
 use super::endpoints::{PARTITION_SETS, SLICES};
 use super::offer::names_schema;
 use super::offer::{Offer, provider};
+use super::shortage::Growth;
 use super::{binding, breakage, claims, crd, endpoints, identity};
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::Action;
@@ -35,7 +37,8 @@ const BINDINGS_MAX: u64 = 20_000;
 /// Completes an object that has passed admission. `old` is null for a creation.
 ///
 /// # Errors
-/// 403 without `bind` or outside a claim; 422 for a schema that breaks objects; 503 if the request must be retried.
+/// 403 without `bind`, outside a claim, or for bound CRDs beyond a budget; 422 for a schema that breaks objects; 503 if
+/// the request must be retried.
 pub async fn complete(
     context: &Context<'_>,
     object: &mut Value,
@@ -65,7 +68,7 @@ pub async fn complete(
         settled.conditions.extend(own.conditions);
         (settled.operations, settled.lock) = (own.operations, own.lock);
     } else if [SCHEMAS, CONVERSIONS].contains(&&*storage) {
-        Box::pin(refuse_breakage_in_use(context, cluster, &*object, old, warnings)).await?;
+        Box::pin(check_in_use(context, cluster, &*object, old, warnings)).await?;
     }
     Ok(())
 }
@@ -179,6 +182,7 @@ async fn own_kind(
         EXPORTS => {
             identity::compute_status(&mut changes, object, old)?;
             refuse_breakage(&changes, (object, old), warnings).await?;
+            define(&mut changes, (object, old)).await.map_err(|refusal| over_budget(context, object, &refusal))?;
         }
         SLICES => endpoints::compute_slice_status(&mut changes, object),
         _ => endpoints::compute_set_status(&mut changes, object)?,
@@ -241,8 +245,26 @@ async fn refuse_breakage(
     if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid(GROUP, "APIExport", name, causes)) }
 }
 
-/// Like [`refuse_breakage`], for a schema or an APIConversion that an export already refers to.
-async fn refuse_breakage_in_use(
+/// Checks that the bound CRDs of the schemas that an export newly names fit the budgets. Adds those that need no check
+/// of stored objects to the transaction, so that the next export is checked against them.
+async fn define(changes: &mut Changes<'_>, (export, old): (&Value, &Value)) -> Result<(), Refusal> {
+    let (services, state) = (changes.services, changes.state);
+    let (offer, mut growth) = (Offer::of(state, changes.cluster, export.clone()), Growth::new(changes.cluster));
+    for resource in offer.resources().filter(|resource| !names_schema(old, resource.schema)) {
+        let Some(draft) = crd::desired(state, &offer, &resource).and_then(|crd| Draft::of(&crd)) else { continue };
+        growth.add(services, state, &resource.key, &draft)?;
+        let is_unused = state.get(&resource.key).is_none() && state.count(&scope(resource.key.namespace(), None)) == 0;
+        if is_unused && !changes.is_full() {
+            changes.put_draft(resource.key.clone(), draft);
+        }
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(())
+}
+
+/// Like [`refuse_breakage`] and [`define`], for a schema or an APIConversion that exports already refer to. It leaves
+/// their bound CRDs to the reconciler.
+async fn check_in_use(
     context: &Context<'_>,
     cluster: &ClusterId,
     object: &Value,
@@ -258,14 +280,27 @@ async fn refuse_breakage_in_use(
     if !is_new {
         return Ok(());
     }
-    for key in context.services.crds.exports_naming(&state, &scope(EXPORTS, Some(cluster)), name) {
-        let export = changes.get(EXPORTS, "", key.name()).unwrap_or_default();
-        let offer = Offer::of(&state, cluster, export);
-        let resource = offer.resources().find(|resource| resource.schema == name && state.get(&resource.key).is_some());
-        let Some(resource) = resource else { continue };
-        let [schema, conversion] = [SCHEMAS, CONVERSIONS]
-            .map(|kind| if storage == kind { object.clone() } else { changes.get(kind, "", name).unwrap_or_default() });
-        let Some(spec) = crd::spec_of(&resource, &schema, &conversion) else { continue };
+    let exports = context.services.crds.exports_naming(&state, &scope(EXPORTS, Some(cluster)), name);
+    if exports.is_empty() {
+        return Ok(());
+    }
+    let [schema, conversion] = [SCHEMAS, CONVERSIONS]
+        .map(|kind| if storage == kind { object.clone() } else { changes.get(kind, "", name).unwrap_or_default() });
+    // The bound CRDs of one schema differ in a few bytes only, so the first stands for the size of all.
+    let (mut growth, mut sample): (Growth, Option<Draft>) = (Growth::new(cluster), None);
+    for key in exports {
+        let offer = Offer::of(&state, cluster, changes.get(EXPORTS, "", key.name()).unwrap_or_default());
+        let Some(resource) = offer.resources().find(|resource| resource.schema == name) else { continue };
+        if sample.is_none() {
+            let spec = crd::spec_of(&resource, &schema, &conversion);
+            sample = spec.and_then(|spec| Draft::of(&crd::established(&json!({}), &spec)));
+        }
+        let Some(draft) = &sample else { continue };
+        growth
+            .add(context.services, &state, &resource.key, draft)
+            .map_err(|refusal| over_budget(context, object, &refusal))?;
+        let spec = state.get(&resource.key).and_then(|_| crd::spec_of(&resource, &schema, &conversion));
+        let Some(spec) = spec else { continue };
         let broken = breakage::everywhere(context.services, &state, &offer.id(), &spec, warnings).await;
         if !broken.is_empty() {
             let why = format!("the export {} uses it, and {}", offer.name, would_break(&broken));
@@ -277,6 +312,10 @@ async fn refuse_breakage_in_use(
 
 fn would_break(broken: &[String]) -> String {
     format!("it would break stored objects; change or delete them first: {}", broken.join("; "))
+}
+
+fn over_budget(context: &Context<'_>, object: &Value, refusal: &Refusal) -> ApiError {
+    forbidden(context, object, format!("every region builds a definition for each resource of each export: {refusal}"))
 }
 
 fn forbidden(context: &Context<'_>, object: &Value, why: String) -> ApiError {

@@ -114,7 +114,10 @@ impl Home for Gate {
     }
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
-        match self.failure.lock().unwrap().clone() {
+        let applies =
+            |error: &HomeError| !matches!(error, HomeError::StorageFull { .. }) || txn.grows(&self.read_local());
+        let failure = self.failure.lock().unwrap().clone().filter(applies);
+        match failure {
             Some(error) => Box::pin(std::future::ready(Err(error))),
             None => Box::pin(async move {
                 if self.others_between.load(Ordering::Relaxed) {

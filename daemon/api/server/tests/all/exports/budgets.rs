@@ -1,0 +1,137 @@
+//! Bound CRDs that exceed a budget, or that a region has no room for.
+
+use std::time::Duration;
+
+use hanse_store::home::{Home, HomeError};
+
+use super::*;
+use crate::relocation::{drive, offer};
+use crate::tenants::WORKSPACES;
+
+/// Sets the budget of bytes of `root:acme`.
+async fn limit(all: &[Region], bytes: &str) {
+    let patch = json!({"metadata": {"annotations": {"budget.hanse.dev/bytes": bytes}}});
+    all[0].merge(&format!("{WORKSPACES}/acme"), &patch).await.expect(200);
+    synchronize(all);
+}
+
+/// Lets the time of a retry pass.
+async fn later(all: &[Region]) {
+    tokio::time::advance(Duration::from_secs(2)).await;
+    rest(all).await;
+}
+
+fn large(prefix: &str, kind: &str, bytes: usize) -> Value {
+    let mut large = schema(prefix, kind);
+    large["spec"]["versions"][0]["schema"]["description"] = "x".repeat(bytes).into();
+    large
+}
+
+fn message<'a>(object: &'a Value, kind: &str) -> &'a str {
+    condition(object, kind)["message"].as_str().unwrap_or_default()
+}
+
+#[tokio::test(start_paused = true)]
+async fn exports_that_multiply_a_schema_beyond_the_budget_are_refused_at_once() {
+    let all = offered(&Value::Null).await;
+    limit(&all, "4Mi").await;
+    all[0].define(ACME, &large("a", "Load", 550_000)).await;
+    for number in 0..8 {
+        let reply = all[0].post(&format!("{ACME}{EXPORTS}"), &export_of(&format!("e{number}"), &["a.loads"])).await;
+        if number < 6 {
+            reply.expect(201);
+        } else {
+            assert!(reply.failure(403).contains("exceeded budget: bytes of the workspace root:acme"));
+        }
+    }
+    all[0].delete(&format!("{ACME}{EXPORTS}/e0")).await.expect(200);
+    all[0].reconcile().await;
+    all[0].post(&format!("{ACME}{EXPORTS}"), &export_of("e6", &["a.loads"])).await.expect(201);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_that_too_many_exports_name_is_refused_at_once() {
+    let all = offered(&Value::Null).await;
+    limit(&all, "4Mi").await;
+    for number in 0..10 {
+        all[0].post(&format!("{ACME}{EXPORTS}"), &export_of(&format!("e{number}"), &["a.loads"])).await.expect(201);
+    }
+    let refused = all[0].post(&format!("{ACME}{V1}/apiresourceschemas"), &large("a", "Load", 550_000)).await;
+    assert!(refused.failure(403).contains("exceeded budget"));
+    all[0].define(ACME, &large("a", "Load", 50_000)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_binding_waits_in_silence_until_the_budget_is_raised() {
+    let all = offered(&Value::Null).await;
+    let us = &all[1];
+    limit(&all, "100").await;
+    let binding = us.bind("boats").await;
+    assert_eq!(says(&binding, "Ready"), "DefinitionRefused");
+    assert!(message(&binding, "Ready").contains("hanse ws budget root:acme --bytes"), "{binding}");
+    rest(&all).await;
+    let before = (us.home_revision(), us.reconciler.lock().await.examined());
+    tokio::time::advance(Duration::from_secs(2)).await;
+    us.reconcile().await;
+    let after = (us.home_revision(), us.reconciler.lock().await.examined());
+    assert_eq!(after, before);
+    limit(&all, "1Gi").await;
+    later(&all).await;
+    assert_eq!(says(&us.binding("boats").await, "Ready"), "True");
+    assert!(!us.home.read_local().resources().any(|resource| resource == "records/refused-definition"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_region_without_room_keeps_the_old_schema_and_says_why() {
+    let all = bound(&Value::Null).await;
+    let export = format!("{ACME}{EXPORTS}/boats");
+    rest(&all).await;
+    all[0].define(ACME, &large("b", "Boat", 20_000)).await;
+    all[0].merge(&export, &export_of("boats", &["b.boats"])).await.expect(200);
+    settle(&all).await;
+    for region in &all {
+        let full = HomeError::StorageFull { group: region.home.group().clone(), why: "3 MiB are free".to_owned() };
+        *region.gate.failure.lock().unwrap() = Some(full);
+        region.reconcile().await;
+    }
+    let (shown, binding) = (all[0].get(&export).await.expect(200), all[1].binding("boats").await);
+    assert_eq!([says(&shown, "SchemasValid"), says(&binding, "Ready")], ["DefinitionRefused", "True"]);
+    for said in [message(&shown, "SchemasValid"), message(&binding, "BindingUpToDate")] {
+        assert!(said.contains("3 MiB are free"), "{said}");
+    }
+    all[1].merge(&format!("{GLOBEX}{BOATS}/cog"), &json!({"spec": {"crew": 3}})).await.expect(200);
+    for region in &all {
+        *region.gate.failure.lock().unwrap() = None;
+    }
+    later(&all).await;
+    assert_eq!(says(&all[0].get(&export).await.expect(200), "SchemasValid"), "True");
+    assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn objects_wait_for_a_successor_whose_definition_is_refused() {
+    let all = bound(&Value::Null).await;
+    let (us, old) = (&all[1], format!("{GLOBEX}{BINDINGS}/boats"));
+    all[0].post(&format!("{ACME}{EXPORTS}"), &sibling("next", &["a.boats"])).await.expect(201);
+    settle(&all).await;
+    limit(&all, "100").await;
+    assert_eq!(says(&us.bind("next").await, "Ready"), "DefinitionRefused");
+    us.delete(&old).await.expect(200);
+    rest(&all).await;
+    assert_eq!(says(&us.binding("boats").await, "BindingResourceDeleteSuccess"), "WaitingForSuccessor");
+    limit(&all, "1Gi").await;
+    later(&all).await;
+    us.get(&old).await.failure(404);
+    us.get(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_consumer_moves_with_a_definition_that_exceeds_the_budget() {
+    let all = bound(&Value::Null).await;
+    all[0].delete(&format!("{ACME}{EXPORTS}/boats")).await.expect(200);
+    rest(&all).await;
+    limit(&all, "100").await;
+    offer(&all, &all[1].id(GLOBEX).await, (1, 0));
+    assert_eq!(drive(&all, async || rest(&all).await).await, None);
+    all[0].get(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
+}
