@@ -10,6 +10,7 @@ mod access;
 mod definitions;
 mod exports;
 mod failover;
+mod growth;
 mod mounts;
 mod noisy;
 
@@ -50,6 +51,9 @@ fn main() -> Result<()> {
     drop(bench);
     for (_, pace) in [("mounts", ""), ("quiet-mounts", "&quiet")].into_iter().filter(|(part, _)| wants(part)) {
         runtime.block_on(mounts::mounts(pace))?;
+    }
+    if wants("growth") {
+        runtime.block_on(growth::growth())?;
     }
     if wants("failover") { runtime.block_on(failover::failover()) } else { Ok(()) }
 }
