@@ -35,6 +35,7 @@ pub mod txn;
 
 mod content;
 pub mod history;
+pub mod index;
 pub mod owned;
 mod past;
 mod reservation;

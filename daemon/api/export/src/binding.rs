@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hanse_schema::crd::status::names_in;
 use hanse_schema::export::{BINDINGS, bound_export, bound_resources, condition, shown_name};
 use hanse_schema::metadata;
 use hanse_schema::value::text;
@@ -20,7 +21,6 @@ use super::{claims, shortage};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
 use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
-use hanse_api_kinds::lookup::names_in;
 use hanse_api_kinds::stored_object::{set_annotation, set_label};
 use hanse_api_publication::excerpt::{EXPORTS, EXTRA};
 

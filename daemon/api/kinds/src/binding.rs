@@ -8,13 +8,13 @@ use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::{items, text};
+use hanse_store::index::Index;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::Value;
 use sha2::{Digest, Sha224};
 
-use crate::index::Index;
 use crate::permission_claim::PermissionClaim;
 
 /// Label of bindings and endpoint slices: the [`hashed`] export.

@@ -27,7 +27,7 @@ use sha2::{Digest, Sha256};
 use crate::binding::{Binding, Bindings, crd_key, crds_scope};
 use crate::catalogue::Catalogue;
 use crate::cluster_lock::{ClusterLock, ClusterLocks};
-use crate::lookup::{Lookups, names_in};
+use crate::lookup::Lookups;
 use crate::openapi::CustomKind;
 use crate::stored_object::parsed;
 use hanse_api_http::cache::Cache;
@@ -337,7 +337,7 @@ impl CrdCache {
             return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
         }
         let is_other = |key: &Key| key.resource() != CRDS || key.name() != own;
-        let holders: Vec<_> = names_in(&crd["spec"]["names"])
+        let holders: Vec<_> = status::names_in(&crd["spec"]["names"])
             .flat_map(|name| self.holders(&state, cluster, &group, name))
             .filter(|holder| holder.crd.as_ref().is_none_or(is_other))
             .collect();

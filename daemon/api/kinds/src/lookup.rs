@@ -6,6 +6,7 @@ use hanse_api_http::cache::Cache;
 use hanse_api_http::limits::{CATALOGUES_CACHED, CRDS_CACHED};
 use hanse_api_http::status::qualified;
 use hanse_base::id::ClusterId;
+use hanse_schema::crd::status::names_in;
 use hanse_schema::export::{BINDINGS, shown_name};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::value::{items, text};
@@ -140,12 +141,6 @@ impl CrdCache {
         });
         all.with(schema).map(|(key, _)| key.clone()).collect()
     }
-}
-
-/// The names in a CRD's `spec.names` or `status.acceptedNames` that no other definition of its group may have.
-pub fn names_in(names: &Value) -> impl Iterator<Item = &str> {
-    let single = ["plural", "singular", "kind", "listKind"].into_iter().map(move |field| &names[field]);
-    single.chain(items(&names["shortNames"])).map(text).filter(|name| !name.is_empty())
 }
 
 /// The terms of a CRD: each accepted name as `<name>.<group>`. Skips the schemas.

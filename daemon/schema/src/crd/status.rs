@@ -10,6 +10,7 @@ use super::bundle::bundle_complaint;
 use crate::cause::quote;
 use crate::metadata;
 use crate::structural::props::Props;
+use crate::value::{items, text};
 
 /// Condition: all requested names are accepted.
 pub const NAMES_ACCEPTED: &str = "NamesAccepted";
@@ -38,6 +39,12 @@ pub struct Condition {
 pub fn is_true(crd: &Value, kind: &str) -> bool {
     let conditions = crd.get("status").and_then(|status| status.get("conditions")).and_then(Value::as_array);
     conditions.into_iter().flatten().any(|condition| condition["type"] == kind && condition["status"] == "True")
+}
+
+/// The names in a CRD's `spec.names` or `status.acceptedNames` that no other definition of its group may have.
+pub fn names_in(names: &Value) -> impl Iterator<Item = &str> {
+    let single = ["plural", "singular", "kind", "listKind"].into_iter().map(move |field| &names[field]);
+    single.chain(items(&names["shortNames"])).map(text).filter(|name| !name.is_empty())
 }
 
 /// Sets a condition in a CRD's status. The transition time changes only if the condition's status does. `now` is an RFC
