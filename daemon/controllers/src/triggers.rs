@@ -24,6 +24,7 @@ pub(crate) struct Triggers {
     pub(crate) settings: Settings,
     pub(crate) aggregations: Aggregations,
     pub(crate) crds: Crds,
+    pub(crate) names: crd_naming::Names,
     /// The owners that wait for their dependents, by uid.
     waiting: BTreeMap<(ClusterId, String), Key>,
     /// Objects with an owner of an unknown kind. They are requeued when a CRD or an APIBinding of their logical cluster
@@ -106,13 +107,12 @@ impl Triggers {
         }
     }
 
-    /// Requeues the CRDs with a naming conflict when a CRD of their logical cluster may have released a name.
+    /// Requeues the CRDs with a naming conflict when a CRD may have released a name that they want.
     fn rivals(&mut self, state: &State, event: &Event, items: &mut Vec<Item>) {
         let key = &event.key;
         self.refused(state, key);
-        if event.kind != EventKind::Added {
-            let cluster = key.cluster();
-            items.extend(self.refused.iter().filter(|waits| waits.cluster() == cluster).cloned().map(Item::CrdNaming));
+        if self.refused.range::<Key, _>(crd_naming::crds_beside(key).range()).next().is_some() {
+            items.extend(self.names.waiting(state, event).into_iter().map(Item::CrdNaming));
         }
     }
 
@@ -162,6 +162,7 @@ impl Triggers {
     /// Forgets the objects of the logical clusters that are no longer at home here.
     pub(crate) fn keep_at_home(&mut self, state: &State) {
         self.refused.retain(|key| state.cluster(&key.cluster()).is_some());
+        self.names.keep_at_home(state);
         self.unresolved.retain(|id, _| state.cluster(id).is_some());
         self.unresolved_count = self.unresolved.values().map(BTreeSet::len).sum();
     }

@@ -169,7 +169,7 @@ impl WorkQueue {
                 Item::Arrival(_) if self.ready.len() > READY_MAX + self.triggers.arrivals => Step::Later(CROWDED_PAUSE),
                 Item::Arrival(id) => arrival::step(state, id, &mut self.triggers, task, now),
                 Item::Crd(key) => crd::step(state, key, task, now),
-                Item::CrdNaming(key) => crd_naming::step(state, key, task, now),
+                Item::CrdNaming(key) => crd_naming::step(state, &mut self.triggers.names, key, task, now),
                 Item::Quotas(cluster, namespace) => quota::step(state, (cluster, namespace), task, now),
                 Item::NamespaceDefaults(key) => {
                     namespace_defaults::step(state, key, &self.triggers.settings, task, now)
