@@ -401,3 +401,56 @@ struct StoredCrd<'a> {
     spec: &'a RawValue,
     status: Value,
 }
+
+#[cfg(test)]
+mod tests {
+    use hanse_base::id::{ClusterId, GroupId};
+    use hanse_schema::crd::status;
+    use hanse_store::home::Home;
+    use hanse_store::memory::MemoryHome;
+    use hanse_store::object::Draft;
+    use hanse_store::txn::{Operation, Outcome, Txn};
+    use serde_json::{Value, json};
+
+    use super::{CrdCache, crd_of};
+
+    const GROUP: &str = "example.com";
+    const NOW: &str = "2026-01-01T00:00:00Z";
+
+    fn crd(plural: &str, kind: &str) -> Value {
+        let schema = json!({"openAPIV3Schema": {"type": "object"}});
+        json!({
+            "metadata": {"name": format!("{plural}.{GROUP}")},
+            "spec": {
+                "group": GROUP, "scope": "Namespaced", "conversion": {"strategy": "None"},
+                "names": {"plural": plural, "singular": plural, "kind": kind, "listKind": format!("{kind}List")},
+                "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
+            },
+        })
+    }
+
+    #[tokio::test]
+    async fn a_write_and_a_first_request_compile_only_the_crds_that_they_name() {
+        let (home, cluster) = (MemoryHome::new(GroupId::new("eu").unwrap()), ClusterId::new("system:test").unwrap());
+        for number in 0..100 {
+            let plural = format!("kind{number}s");
+            let mut stored = crd(&plural, &format!("Kind{number}"));
+            status::update(&mut stored, std::iter::empty(), NOW);
+            let put = Operation::Put(crd_of(&cluster, GROUP, &plural).unwrap(), Draft::of(&stored).unwrap());
+            let outcomes = home.apply(&[Txn { time_ms: 0, preconditions: Vec::new(), operations: vec![put] }]);
+            assert!(matches!(outcomes[0], Outcome::Done { .. }), "{outcomes:?}");
+        }
+        let crds = CrdCache::default();
+        let compiled = || crds.by_content.lock().unwrap().len();
+        let of_crds = hanse_schema::kinds::by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition").unwrap();
+        for (kind, is_free, count) in [("Other", true, 0), ("Kind7", false, 1)] {
+            let mut new = crd("others", kind);
+            crds.compute_status(&*home, NOW, Some(&cluster), of_crds, &mut new).await.unwrap();
+            assert_eq!((status::is_true(&new, status::ESTABLISHED), compiled()), (is_free, count));
+        }
+        let state = home.read_local();
+        assert!(crds.find(&state, &cluster, (GROUP, "v1", "kind50s")).is_some());
+        assert!(crds.by_kind(&state, &cluster, GROUP, "v1", "Kind60").is_some());
+        assert_eq!(compiled(), 3);
+    }
+}
