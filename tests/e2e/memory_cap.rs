@@ -71,7 +71,7 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
         for (way, query) in [("stalled-watches", "?watch=1"), ("unread-lists", "")] {
             for (daemon, access) in DAEMONS.iter().zip(&tenant.access) {
                 let (way, path) = (format!("{way} at {daemon}"), tenant.path(&format!("{MAPS}{query}")));
-                observe(&federation, &quiet, &way, stall(access, &path, &quiet)).await?;
+                Box::pin(observe(&federation, &quiet, &way, stall(access, &path, &quiet))).await?;
                 let client = Client::new(access.clone())?;
                 until("reading works again", async || Ok(client.watch(&path).await.is_ok())).await?;
             }

@@ -340,7 +340,7 @@ mod tests {
         let text = std::str::from_utf8(&bytes).unwrap();
         assert_eq!(line, format!("{{\"type\":\"ADDED\",\"object\":{text}}}\n"));
         assert_eq!(Some(bytes.as_ptr()), line.get(25..).map(<[u8]>::as_ptr));
-        let gone = object.farewell(Revision(12), &crate::chunk::Pool::default());
+        let gone = object.farewell(Revision(12), &Pool::default());
         let line = gone.body.line(EventKind::Deleted);
         assert_eq!(gone.revision(), Revision(12));
         assert!(line.starts_with(br#"{"type":"DELETED","object":{"metadata":{"name":"a","resourceVersion":"12"}}}"#));
