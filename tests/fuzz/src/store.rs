@@ -10,10 +10,13 @@ use hanse_backup::writer::Writer;
 use hanse_base::id::{DaemonId, RegionName, Revision};
 use hanse_store::adoption::Adoption;
 use hanse_store::backup::{ClusterReader, Saved};
+use hanse_store::budget::Limits;
+use hanse_store::budget::report::Report;
 use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
 use hanse_store::machine::Machine;
 use hanse_store::object::Draft;
+use hanse_store::record;
 use hanse_store::restored::Learned;
 use hanse_store::roster::{Member, MemberRole, MembershipChange};
 use hanse_store::snapshot::restore;
@@ -125,12 +128,36 @@ fn txns() -> Vec<Txn> {
     txns
 }
 
+/// The life cycle, and then writes under a budget, a quota of the whole workspace, and another region's report.
+fn budgeted() -> Vec<Txn> {
+    let quota = Precondition::ClusterCountBelow {
+        cluster: id("w4"),
+        resource: "configmaps".into(),
+        limit: 5,
+        quota: "q".into(),
+        item: "count/configmaps".into(),
+    };
+    let content = Bytes::from_static(br#"{"metadata":{"annotations":{"budget.hanse.dev/objects":"3"}}}"#);
+    let report = key("published/records/use", "system:published:us", "system:records", "w4");
+    let put = |name| Operation::Put(key("configmaps", "w4", "default", name), draft(name));
+    let operations = [
+        Operation::RaiseFormat { to: 7, roster: 2 },
+        Operation::CreateWorkspace(NewWorkspace { content, ..workspace("w4", "w1", "team") }),
+        record::put(&report, &Report { objects: 1, bytes: 100, published: 0 }),
+        put("fits"),
+        put("exceeds"),
+    ];
+    let preconditions = vec![quota, Precondition::WithinBudget(Limits::default())];
+    let txn = |operation| Txn { time_ms: 1_000_000, preconditions: preconditions.clone(), operations: vec![operation] };
+    txns().into_iter().chain(operations.map(txn)).collect()
+}
+
 fn commands() -> Vec<Vec<u8>> {
-    [txns(), there_and_back(), revived()].iter().flatten().map(|txn| txn.encode().to_vec()).collect()
+    [budgeted(), there_and_back(), revived()].iter().flatten().map(|txn| txn.encode().to_vec()).collect()
 }
 
 fn logs() -> Vec<Vec<u8>> {
-    [txns(), there_and_back(), revived()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
+    [budgeted(), there_and_back(), revived()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
 }
 
 /// Input: a log command. Checks the round trip.
@@ -206,9 +233,11 @@ fn snapshots() -> Vec<Vec<u8>> {
             snapshots.push(written(machine.state()));
         }
     }
-    let mut heir = Machine::new(group("eu"));
-    let _outcomes = heir.apply_batch(&revived().iter().map(Txn::encode).collect::<Vec<_>>());
-    snapshots.push(written(heir.state()));
+    for txns in [revived(), budgeted()] {
+        let mut machine = Machine::new(group("eu"));
+        let _outcomes = machine.apply_batch(&txns.iter().map(Txn::encode).collect::<Vec<_>>());
+        snapshots.push(written(machine.state()));
+    }
     snapshots
 }
 
