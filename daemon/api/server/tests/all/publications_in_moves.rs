@@ -141,6 +141,8 @@ async fn every_region_has_the_access_rules_at_each_step_of_a_move_and_of_the_way
 async fn the_report_of_a_workspace_moves_with_it() {
     let world = World::new().await;
     let (eu, ap, us) = (&world.all[0], &world.all[1], &world.all[2]);
+    // These regions have no rosters, and know each other only by their rows.
+    eu.post(WORKSPACES, &named("acme")).await.expect(201);
     let budget = serde_json::json!({"metadata": {"annotations": {"budget.hanse.dev/objects": "32"}}});
     us.merge(&format!("{WORKSPACES}/globex"), &budget).await.expect(200);
     let objects = us.home.read_local().tally().own(&world.id).objects;
