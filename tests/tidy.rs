@@ -122,6 +122,7 @@ const FOLDER_LAYERS: &[(&str, &[&str])] = &[
             "activity",
             "audit",
             "route",
+            "top",
         ],
     ),
 ];

@@ -13,8 +13,8 @@ use std::time::Duration;
 use http::{HeaderValue, Method};
 
 use crate::audit::record::Record;
+use crate::route::attribution::Attribution;
 use crate::route::passage::Passage;
-use crate::top::charge::Charge;
 use hanse_api_authn::user::User;
 use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
@@ -34,7 +34,7 @@ pub(crate) struct RequestInfo {
     pub(crate) warnings: RefusalWarnings,
     pub(crate) passage: Passage,
     /// The workspace that the request counts for, once authorized.
-    pub(crate) charge: Option<Charge>,
+    pub(crate) attribution: Option<Attribution>,
 }
 
 impl RequestInfo {
@@ -46,7 +46,7 @@ impl RequestInfo {
             record: None,
             warnings: RefusalWarnings::default(),
             passage: Passage::default(),
-            charge: None,
+            attribution: None,
         }
     }
 

@@ -30,10 +30,10 @@ use crate::host_name;
 use crate::internal;
 use crate::pages;
 use crate::route;
+use crate::route::attribution::Attribution;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::token_user;
-use crate::top::charge::Charge;
 use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
@@ -371,7 +371,7 @@ impl Api {
             authenticated.annotations.clone_from(&record.annotations);
         }
         let permit = permit?;
-        info.charge = Charge::of(&authenticated, permit.target());
+        info.attribution = Attribution::of(&authenticated, permit.target());
         if let RouteTarget::Here(located) = permit.target() {
             info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
         }

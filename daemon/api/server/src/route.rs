@@ -2,6 +2,7 @@
 
 mod access_pages;
 mod agent;
+pub(crate) mod attribution;
 pub(crate) mod authenticated_request;
 pub(crate) mod authorization;
 mod documents;

@@ -3,9 +3,8 @@
 //! The daemon at the workspace's home asks twice. First the others name their own leaders, of which it chooses the
 //! candidates. Then every daemon reports on all candidates, so the figures of a row are complete sums.
 //!
-//! Reading order: `charge`, `report`, this file.
+//! Reading order: `report`, this file.
 
-pub(crate) mod charge;
 pub(crate) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -112,10 +112,10 @@ impl Api {
             if !is_void {
                 let authenticated = self.authenticated(received, identified?, body, info)?;
                 let response = self.guarded(authenticated, info).await;
-                let charge = info.charge.take();
+                let attribution = info.attribution.take();
                 if !info.passage.voids(home, &response) {
-                    if let Some(charge) = charge {
-                        charge.count(&self.services, response.as_ref().err());
+                    if let Some(attribution) = attribution {
+                        attribution.count(&self.services, response.as_ref().err());
                     }
                     return response;
                 }

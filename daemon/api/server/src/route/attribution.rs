@@ -13,7 +13,7 @@ use hanse_api_http::federation::Purpose;
 use hanse_api_http::status::ApiError;
 
 /// The workspace that a request counts for.
-pub(crate) struct Charge {
+pub(crate) struct Attribution {
     cluster: ClusterId,
     role: Role,
 }
@@ -27,7 +27,7 @@ enum Role {
     Helps,
 }
 
-impl Charge {
+impl Attribution {
     /// `None` for a request outside any logical cluster.
     pub(crate) fn of(authenticated: &AuthenticatedRequest<'_>, target: &RouteTarget) -> Option<Self> {
         let AuthenticatedRequest { request, purpose, forwarded, .. } = authenticated;
