@@ -594,9 +594,10 @@ mod tests {
         create(&home, "root", "old", "old");
         let resource = "clusterrolebindings.rbac.authorization.k8s.io";
         let mut grants = hanse_api_workspace::restore::grants::Grants::default();
-        for (name, now) in [("narrowed", json!(["a"])), ("widened", json!(["a", "b", "c"]))] {
+        let users = |names: &[&str]| Vec::from_iter(names.iter().map(|name| json!({"kind": "User", "name": name})));
+        for (name, now) in [("narrowed", users(&["a"])), ("widened", users(&["a", "b", "c"]))] {
             let key = Key::new(resource, &cluster("old"), "", name).unwrap();
-            grants.note(&key, br#"{"subjects": ["a", "b"]}"#);
+            grants.note(&key, json!({"subjects": users(&["a", "b"])}).to_string().as_bytes());
             home.apply(&[txn(Operation::Put(key, Draft::of(&json!({"metadata": {}, "subjects": now})).unwrap()))]);
         }
         assert!(grants.summary(0).contains("1970-01-01T00:00:00Z (2 ClusterRoleBindings)"));
