@@ -23,7 +23,7 @@ const BEFORE_VALUES: [&[u8]; 13] = [
     b"\"metadata\":{\"name",
     b"\"workspaces\",\"name",
     b"logicalcluster\"],\"name",
-    b"k8s.io\",\"name",
+    b"User\",\"name",
 ];
 
 /// Whether the server creates an object like this one in every workspace, or in every consumer of an export.
