@@ -1,8 +1,8 @@
 //! Under a memory cap, tenants fill a region in every way: each is refused, no daemon of any region ends, a quiet tenant
 //! goes on, and deleting frees the room.
 //!
-//! `HANSE_MEMORY_CAP` is the cap in bytes. Without it the cap is 300 MB, and a budget of objects ends the ways that fill
-//! by small objects, which would take a debug build many minutes.
+//! `HANSE_MEMORY_CAP` is the cap in bytes. Without it the cap is 300 MB, only the first way fills it, and a small budget
+//! ends the others, which would take a debug build many minutes.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -46,7 +46,7 @@ const STORED: [(&str, usize, Step); 9] = [
 ];
 
 #[test]
-#[ignore = "slow: fills the memory of two daemons a dozen times"]
+#[ignore = "slow: fills the memory of two daemons"]
 fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
     let given = std::env::var("HANSE_MEMORY_CAP").ok().map(|cap| cap.parse::<u64>()).transpose()?;
     let mut federation = Federation::up("eu,us", 1)?;
@@ -59,7 +59,7 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
         let is_short = given.is_none();
         let quiet = Tenant::create(&federation, "quiet", false).await?;
         for (way, width, step) in STORED {
-            let tenant = Tenant::create(&federation, way, is_short).await?;
+            let tenant = Tenant::create(&federation, way, is_short && way != STORED[0].0).await?;
             let mut made = Vec::new();
             observe(&federation, &quiet, way, tenant.fill(width, step, &mut made)).await?;
             tenant.empty(&made).await.with_context(|| format!("deleting {way}"))?;
@@ -145,11 +145,12 @@ struct Tenant {
 }
 
 impl Tenant {
-    async fn create(federation: &Federation, name: &str, has_few_objects: bool) -> Result<Self> {
+    async fn create(federation: &Federation, name: &str, has_small_budget: bool) -> Result<Self> {
         let near = tenant::create(&federation.access(DAEMONS[0])?, name).await?;
         let far = Access { token: near.token.clone(), ..federation.access(DAEMONS[1])? };
-        if has_few_objects {
-            let patch = json!({"metadata": {"annotations": {"budget.hanse.dev/objects": "1000"}}}).to_string();
+        if has_small_budget {
+            let budgets = json!({"budget.hanse.dev/objects": "300", "budget.hanse.dev/bytes": "3Mi"});
+            let patch = json!({"metadata": {"annotations": budgets}}).to_string();
             let (admin, path) = (federation.client(DAEMONS[0])?, format!("{WORKSPACES}/{name}"));
             admin.request(Method::PATCH, &path, "application/merge-patch+json", patch.into()).await?.ok()?;
         }
