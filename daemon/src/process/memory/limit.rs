@@ -10,6 +10,8 @@ use crate::process::threads::{self, STACK_BYTES};
 
 /// The threads besides the workers that a resource limit must leave room for: Raft's, and those for blocking work.
 const OTHER_THREADS: u64 = 4;
+/// What the allocator maps beyond the memory in use, with the stacks of threads that live for a moment.
+const SPARE_BYTES: u64 = 64 << 20;
 /// The address space that the C library reserves for each thread, and about that of the program's code.
 const RESERVED_BYTES: u64 = 64 << 20;
 
@@ -34,13 +36,13 @@ impl Limit {
         let system = rustix::system::sysinfo();
         let machine = u64::try_from(u128::from(system.totalram) * u128::from(system.mem_unit)).unwrap_or(u64::MAX);
         let count = threads::workers() as u64 + OTHER_THREADS;
-        let stacks = count * STACK_BYTES as u64;
+        let unused = count * STACK_BYTES as u64 + SPARE_BYTES;
         let rlimit = |resource, mapped| getrlimit(resource).current.map(|bytes| heap_within(bytes, mapped));
         let others = [
             (configured, "memory_mb"),
             (Cgroup::of_process().iter().map(|cgroup| cgroup.limit).min(), "the cgroup"),
-            (rlimit(Resource::Data, stacks), "RLIMIT_DATA, less the threads' stacks"),
-            (rlimit(Resource::As, stacks + (count + 1) * RESERVED_BYTES), "RLIMIT_AS, less reserved address space"),
+            (rlimit(Resource::Data, unused), "RLIMIT_DATA, less stacks and spare mappings"),
+            (rlimit(Resource::As, unused + (count + 1) * RESERVED_BYTES), "RLIMIT_AS, less reserved address space"),
         ];
         let others = others.into_iter().filter_map(|(bytes, source)| Some(Self { bytes: bytes?, source }));
         let machine = Self { bytes: machine, source: "the machine's memory" };
