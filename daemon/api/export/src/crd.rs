@@ -129,8 +129,9 @@ async fn switch(services: &Services, checked: &State, key: &Key, crd: &Value) ->
     let old = parsed(&held.bytes())?;
     let mut fenced = old.clone();
     set_label(&mut fenced, FENCE, &services.clock.wall_ms().to_string());
-    if !store(services, checked, key, &fenced).await? {
-        return Ok(Progress::HeldBack);
+    match submit(services, put(services, checked, key, &fenced)).await? {
+        Progress::Stored => {}
+        stopped => return Ok(stopped),
     }
     let state = services.federation.local().read_linearizable().await?;
     let fits = breakage::here(services, &state, key.name(), &crd["spec"], checked.revision()).await.is_empty();
@@ -279,6 +280,11 @@ async fn store_budgeted(services: &Services, state: &State, key: &Key, crd: &Val
         return Ok(Progress::Refused(refused));
     }
     let Ok(txn) = txn.budgeted(state, services.workspaces.budgets) else { return Ok(Progress::HeldBack) };
+    submit(services, txn).await
+}
+
+/// A lack of room is the refusal of one export, and must not end the reconciler's step.
+async fn submit(services: &Services, txn: Txn) -> Result<Progress, ApiError> {
     match services.federation.local().submit(txn).await {
         Ok(Outcome::Done { .. }) => Ok(Progress::Stored),
         Ok(Outcome::Refused(_)) => Ok(Progress::HeldBack),
@@ -287,7 +293,7 @@ async fn store_budgeted(services: &Services, state: &State, key: &Key, crd: &Val
     }
 }
 
-/// Stores a bound CRD whatever the budgets say: to set or lift a fence, or for a consumer that moves here.
+/// Stores a bound CRD whatever the budgets say: to lift a fence, or for a consumer that moves here.
 pub(super) async fn store(services: &Services, state: &State, key: &Key, crd: &Value) -> Result<bool, ApiError> {
     let txn = put(services, state, key, crd);
     Ok(matches!(services.federation.local().submit(txn).await?, Outcome::Done { .. }))
