@@ -170,19 +170,32 @@ fn is_of_server(finalizer: &str) -> bool {
 }
 
 /// Corrects the claim labels of a logical cluster's objects of some resources, named as claims name them.
+///
+/// While any label is withdrawn, it only removes those. That needs no room, so a shortage keeps no object exposed.
 pub(super) fn relabel(changes: &mut Changes<'_>, resources: &BTreeSet<String>) {
     let state = changes.state;
     let bindings = changes.services.crds.bindings(state, changes.cluster);
-    for all in scopes(changes, resources) {
-        for (key, object) in state.list(&all, None).filter(|(key, object)| is_mislabelled(&bindings, key, object)) {
-            if changes.is_full() {
-                return;
-            }
-            let Ok(mut value) = parsed(&object.bytes()) else { continue };
-            label(&bindings, key.resource(), &mut value);
-            take_over(&mut value);
-            changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
+    let scopes = scopes(changes, resources);
+    let wrong = || {
+        let all = scopes.iter().flat_map(|all| state.list(all, None));
+        all.filter(|(key, object)| is_mislabelled(&bindings, key, object))
+    };
+    let is_withdrawn = |key: &Key, object: &Object| {
+        let desired = desired_of(bindings.claims_near(key.resource()), key, object);
+        object.labels().iter().any(|(label, _)| label.starts_with(CLAIMED) && !desired.contains_key(&**label))
+    };
+    let withdraws = wrong().any(|(key, object)| is_withdrawn(key, object));
+    for (key, object) in wrong().filter(|(key, object)| !withdraws || is_withdrawn(key, object)) {
+        if changes.is_full() {
+            return;
         }
+        let Ok(mut value) = parsed(&object.bytes()) else { continue };
+        label(&bindings, key.resource(), &mut value);
+        if let Some(labels) = value["metadata"].get_mut("labels").and_then(Value::as_object_mut).filter(|_| withdraws) {
+            labels.retain(|label, _| object.label(label).is_some());
+        }
+        take_over(&mut value);
+        changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
     }
 }
 

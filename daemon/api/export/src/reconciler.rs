@@ -401,7 +401,7 @@ impl ExportReconciler {
         // An export's bound CRDs come first, or it would report the schema as held back.
         let is_ready = |key: &Key| key.resource() != EXPORTS || !self.unserved.contains(&export_at(key));
         let built = work.next(&mut changes, &mut taken, is_ready);
-        let (is_divisible, is_partial) = (taken.objects.len() > 1, changes.is_full());
+        let (is_divisible, is_partial) = (taken.objects.len() > 1, changes.is_full() || !taken.labels.is_empty());
         taken.objects.extend(changes.dependencies.keys().cloned());
         for key in &taken.objects {
             self.dependencies.set(key, changes.dependencies.remove(key).unwrap_or_default());
