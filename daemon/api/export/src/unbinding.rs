@@ -19,8 +19,9 @@ use hanse_api_publication::excerpt::scope;
 /// nothing. Deleting the workspace deletes the objects under either policy.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), ApiError> {
     let binding = Binding::of(&object);
-    let successor = unready_successor(changes, &binding);
-    let problem = match (remaining(changes, &binding).join(", "), &successor) {
+    let left = remaining(changes, &binding).join(", ");
+    let successor = if left.is_empty() { None } else { unready_successor(changes, &binding) };
+    let problem = match (left, &successor) {
         (left, _) if left.is_empty() => None,
         (left, Some(next)) => Some((
             "WaitingForSuccessor",
@@ -49,23 +50,27 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), A
     changes.put(BINDINGS, object)
 }
 
-/// The name of a binding that is no successor yet only because the group lacks its bound CRD: that is refused, or its
-/// schema is on the way. The objects must wait for it, and the terminating binding depends on it.
+/// The name of a binding that is no successor yet only because the group lacks the bound CRD of either: that is
+/// refused, or its schema is on the way. The objects must wait for it, and the terminating binding depends on it.
 fn unready_successor(changes: &mut Changes<'_>, binding: &Binding) -> Option<String> {
     let (services, state) = (changes.services, changes.state);
     let (provider, _) = binding.export.rsplit_once(':').filter(|_| !binding.resources.is_empty())?;
     let served = |storage: &str, export: &str| state.get(&crd_key(storage, export)?)?.label(SCHEMA_NAME);
+    let own_offer = Offer::named(services, state, &binding.export);
+    let names = |storage: &str, schema: &str| {
+        own_offer.iter().flat_map(Offer::resources).any(|own| own.key.namespace() == storage && own.schema == schema)
+    };
     let is_unready = |offer: Offer| {
         offer.resources().any(|resource| {
             let (storage, schema) = (resource.key.namespace(), Some(resource.schema));
             binding.resources.iter().any(|own| own == storage)
-                && served(storage, &binding.export) == schema
-                && served(storage, resource.key.name()) != schema
+                && (served(storage, &binding.export) == schema || names(storage, resource.schema))
+                && served(storage, resource.key.name()) != served(storage, &binding.export)
         })
     };
     let stored = services.crds.bindings(state, changes.cluster);
     let next = stored
-        .waiting_for(provider)
+        .of_provider(provider)
         .find(|other| Offer::named(services, state, &other.export).is_some_and(is_unready))?;
     let own = (BINDINGS, binding.name.as_str());
     changes.depends_on(own, (BINDINGS, "", &next.name));

@@ -44,8 +44,6 @@ pub struct Binding {
     pub is_deleting: bool,
     /// Whether the condition [`COMPLETED`] is true.
     pub is_completed: bool,
-    /// Whether the condition [`UP_TO_DATE`] is true.
-    pub is_up_to_date: bool,
 }
 
 /// The bindings of one logical cluster in one state. Each iterator is in the order of their names.
@@ -74,9 +72,9 @@ impl Bindings {
         self.with("export", export)
     }
 
-    /// The bindings of a provider's exports that are not up to date, and not being deleted.
-    pub fn waiting_for<'a>(&'a self, provider: &str) -> impl Iterator<Item = &'a Binding> + use<'a> {
-        self.with("waiting", provider)
+    /// The bindings of a provider's exports that are not being deleted.
+    pub fn of_provider<'a>(&'a self, provider: &str) -> impl Iterator<Item = &'a Binding> + use<'a> {
+        self.with("provider", provider)
     }
 
     /// The claims of the bindings that claim the resource of a storage name, with any identity.
@@ -161,7 +159,7 @@ impl Binding {
             deletes: metadata::is_deleting(object) && object["spec"]["deletionPolicy"] != "WaitForSuccessor",
             is_deleting: metadata::is_deleting(object),
             is_completed: export::condition(object, COMPLETED)["status"] == "True",
-            is_up_to_date: export::condition(object, UP_TO_DATE)["status"] == "True",
+
             export,
         }
     }
@@ -171,8 +169,8 @@ impl Binding {
         let mut terms = vec![term("export", &self.export)];
         terms.extend(self.resources.iter().map(|storage| term("resource", export::shown_name(storage))));
         terms.extend(self.claims.iter().map(|claim| term("claim", export::shown_name(&claim.storage))));
-        if !self.is_up_to_date && !self.is_deleting {
-            terms.extend(self.export.rsplit_once(':').map(|(provider, _)| term("waiting", provider)));
+        if !self.is_deleting {
+            terms.extend(self.export.rsplit_once(':').map(|(provider, _)| term("provider", provider)));
         }
         terms
     }
