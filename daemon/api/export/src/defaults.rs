@@ -9,6 +9,8 @@ use hanse_base::id::ClusterId;
 use hanse_schema::export::{BINDINGS, bound_export, condition};
 use hanse_schema::metadata::{self, LOGICAL_CLUSTER_NAME};
 use hanse_schema::value::{items, text};
+use hanse_store::budget::Demand;
+use hanse_store::budget::tally::Use;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::txn::Operation;
@@ -138,7 +140,13 @@ fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster
     }
     let is_bound = stored.of_export(&id).next().is_some();
     if !is_bound && !bindings.iter().any(|other| bound_export(other) == id || metadata::name(other) == own) {
-        bindings.push(new);
+        let count = bindings.len() as u64 + 1;
+        let adds = Use { objects: count, bytes: count * new.to_string().len() as u64, ..Use::default() };
+        let demand = Demand::new(changes.cluster.clone(), adds);
+        // A type's author can multiply these bindings by all workspaces of the type.
+        if changes.state.expect_demand(&demand, &changes.services.workspaces.budgets).is_ok() {
+            bindings.push(new);
+        }
     }
     let Some(binding) = bindings.iter_mut().find(|other| bound_export(other) == id && is_default(other)) else {
         return;
