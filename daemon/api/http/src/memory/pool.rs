@@ -180,21 +180,25 @@ impl Charge {
     }
 
     /// Charges each chunk of a stream until the client has taken it. The stream pauses while its user or workspace has
-    /// too much unread. `upstream` is what the stream's source buffers behind a large chunk.
+    /// too much unread. `upstream` is what the stream's source buffers behind a large chunk. A response that is no
+    /// watch waits only for its own client.
     #[must_use]
-    pub fn paced(self, body: Body, upstream: usize) -> Body {
-        body.map_stream(|source| self.pace(source, upstream))
+    pub fn paced(self, body: Body, upstream: usize, is_watch: bool) -> Body {
+        body.map_stream(|source| self.pace(source, upstream, is_watch))
     }
 
     fn pace(
         self,
         mut source: Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>,
         upstream: usize,
+        is_watch: bool,
     ) -> impl Stream<Item = Result<Bytes, BodyError>> + Send + 'static {
         let mut pause: Option<Pin<Box<Sleep>>> = None;
         stream::poll_fn(move |context| {
             // Below the share of requests, so that a user with a stalled watch can still send some.
-            while (4 * self.0.user.bytes()).max(2 * self.0.workspace.bytes()) >= self.0.pool.free() {
+            while (is_watch || self.bytes() > 0)
+                && (4 * self.0.user.bytes()).max(2 * self.0.workspace.bytes()) >= self.0.pool.free()
+            {
                 ready!(pause.get_or_insert_with(|| Box::pin(tokio::time::sleep(PAUSE))).as_mut().poll(context));
                 pause = None;
             }
@@ -208,7 +212,7 @@ impl Charge {
         if !is_large && self.0.pool.capacity >= LARGE_POOL_BYTES {
             return chunk;
         }
-        let bytes = chunk.len() + if is_large { upstream } else { 0 };
+        let bytes = chunk.len() + if is_large && self.bytes() < upstream { upstream } else { 0 };
         self.0.add(bytes);
         Bytes::from_owner(Owner { bytes: chunk, _kept: Held(Some((self.clone(), bytes))) })
     }
@@ -292,9 +296,13 @@ mod tests {
     async fn a_stream_pauses_until_its_chunks_are_read() {
         let (pool, user) = (Pool::new(10 * MIB, "requests"), Account::default());
         let source = Body::stream(stream::repeat_with(|| Ok(Bytes::from(vec![0; MIB]))));
-        let mut body = pool.charge(&user, &Account::default()).paced(source, 0);
+        let mut body = pool.charge(&user, &Account::default()).paced(source, 0, true);
         let unread: Vec<_> = std::iter::from_fn(|| body.frame().now_or_never()).take(9).collect();
         assert_eq!((unread.len(), user.bytes()), (2, 2 * MIB));
+        let response = || Body::stream(stream::repeat_with(|| Ok(Bytes::from(vec![0; MIB]))));
+        let beside = |is_watch| pool.charge(&user, &Account::default()).paced(response(), 0, is_watch);
+        assert!(beside(true).frame().now_or_never().is_none(), "another watch of the user waits");
+        assert!(beside(false).frame().now_or_never().is_some(), "another response does not");
         drop(unread);
         assert!(body.frame().await.is_some());
     }

@@ -48,7 +48,7 @@ impl Pools {
         let upstream = if class.level == Level::Forwarded { LINK_BYTES } else { 0 };
         // Only a watch keeps its charge: a stream that counted against its own pace could wait for itself.
         let kept = class.is_watch.then_some(charge);
-        response.map(|stream| unread.paced(stream, upstream).holding(kept))
+        response.map(|stream| unread.paced(stream, upstream, class.is_watch).holding(kept))
     }
 
     pub(super) fn refusals(&self) -> u64 {
