@@ -187,7 +187,7 @@ const WRITE_VALUE_BYTES: usize = 1_024;
 /// The copies of a body's text in a write: received, decoded, encoded, proposed, logged, returned.
 const WRITE_COPIES: usize = 6;
 /// The references to one item of a list.
-const ITEM_BYTES: usize = 96;
+pub const ITEM_BYTES: usize = 96;
 
 #[cfg(test)]
 mod tests {

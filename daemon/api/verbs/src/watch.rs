@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream;
+use hanse_api_http::memory::{self, Held};
 use hanse_base::id::Revision;
 use hanse_base::net::BoxFuture;
 use hanse_schema::kinds::storage_kind;
@@ -105,7 +106,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
         }
         Start::After(_) => Vec::new(),
     };
-    hanse_api_http::memory::reserve_list(initial.len(), || 0)?;
+    let initial_memory = memory::hold(|| initial.len() * memory::ITEM_BYTES)?;
     let after = match start {
         Start::WithInitial { .. } => state.revision(),
         Start::After(revision) => revision,
@@ -113,6 +114,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
     let subscription = call.home.hub().subscribe(scope, after);
     let mut watch =
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
+    watch.initial_memory = initial_memory;
     watch.crd = Crd::of(call);
     watch.consumers = is_across_consumers(call).then(|| Consumers::after(call.home, after.min(selected)));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
@@ -282,6 +284,7 @@ struct Watch {
     consumers: Option<Consumers>,
     subscription: Subscription,
     initial: std::vec::IntoIter<(Key, Arc<Object>)>,
+    initial_memory: Held,
     /// The revision for the bookmark that ends the initial events.
     mark: Option<Revision>,
     /// Set when the last line has been sent.
@@ -315,6 +318,7 @@ impl Watch {
             consumers: None,
             subscription,
             initial: Vec::new().into_iter(),
+            initial_memory: Held::default(),
             mark: None,
             ended: false,
             end: WatchEnd::Client,
@@ -467,6 +471,7 @@ impl Watch {
                 return Ok(Some(chunk.freeze()));
             }
         }
+        (self.initial, self.initial_memory) = Default::default();
         if let Some(revision) = self.mark.take() {
             chunk.put(self.lines.bookmark(revision, true)?);
         }
