@@ -29,6 +29,8 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Re
     let delete_options = DeleteOptions::of(call, &body)?;
     let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?;
     let page = list::page(call, &options, &selection).await?;
+    // The response needs memory, and its refusal must come before any deletion.
+    let mut response = list::respond(call, &form, &page).await?;
     let mut warnings = Vec::new();
     if call.admission.concerns(call) {
         // Each object passes admission separately, in a dry run too.
@@ -38,7 +40,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Re
             delete_batch(call, batch, &delete_options).await?;
         }
     }
-    let mut response = list::respond(call, &form, &page).await?;
+
     response::warn(&mut response, &warnings);
     Ok(response)
 }
