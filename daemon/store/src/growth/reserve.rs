@@ -207,6 +207,10 @@ fn makes_room(state: &State, operation: &Operation) -> bool {
             let begins = draft.deleting && state.get(key).is_some_and(|stored| !stored.deleting());
             entry_bytes(state, operation) == 0 && !grows(operation, state) && (begins || is_small_edit())
         }
+        Operation::UpdateWorkspace { deleting: true, .. } => state
+            .demands(std::slice::from_ref(operation))
+            .iter()
+            .all(|demand| demand.adds.derived <= SLACK_BYTES as u64),
         Operation::UpdateWorkspace { .. } => is_small_edit(),
         Operation::MoveWorkspace { .. } => true,
         _ => false,
