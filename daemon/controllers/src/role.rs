@@ -14,6 +14,7 @@ use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::items;
 use hanse_store::budget::{Demand, Limits};
+use hanse_store::growth::shortage;
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object};
@@ -122,6 +123,8 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
     }
     let (mut batch, mut revocations) = (task.batch(), task.batch());
     let (mut total, mut waits) = (None, false);
+    // A shortage of memory may refuse the additions, so revocations go alone then.
+    let is_short = shortage::reserve(state).is_some();
     for (key, object) in aggregated {
         if batch.is_full() || revocations.is_full() {
             break;
@@ -131,7 +134,7 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
         let kept = without_revoked(role, &rules);
         let mut changed = with_rules(role, rules, now.wall_ms);
         let whole = draft(&changed);
-        if fits(state, &settings.budgets, &mut total, key, &whole) {
+        if !(is_short && kept.is_some()) && fits(state, &settings.budgets, &mut total, key, &whole) {
             batch.replace(key, object, whole);
         } else {
             waits = true;
