@@ -190,7 +190,12 @@ impl Intake<'_> {
         let is_crowded = copy::left_out(self.state, self.group) >= MARKS_MAX
             || copy::left_out_of(self.state, self.group, &item.cluster) + new.len() as u64 >= CLUSTER_MARKS_MAX;
         let name = if is_crowded { "" } else { item.name.as_str() };
-        let mark = old_mark.or_else(|| copy::mark_key(self.group, &item.resource, &item.cluster, name));
+        // Markers may take as much memory as the copy. Beyond that one stands for all, and the copy decides nothing.
+        let marks_max = MARKS_MAX.max(self.limit / (MARK_BYTES + OBJECT_BYTES));
+        let has_room =
+            |mark: &Key| copy::left_out(self.state, self.group) < marks_max || self.state.get(mark).is_some();
+        let mark =
+            old_mark.or_else(|| copy::mark_key(self.group, &item.resource, &item.cluster, name).filter(has_room));
         let mark = mark.unwrap_or_else(|| copy::overflow_key(self.group));
         if self.state.get(&mark).is_none() && new.insert(mark.clone()) {
             let draft = Draft::of(&json!({"metadata": {}}));
