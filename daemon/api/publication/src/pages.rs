@@ -247,8 +247,9 @@ impl Pages<'_> {
         page
     }
 
+    /// An older follower gets all schemas: it would not notice that an older daemon serves it an export without them.
     fn needed(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.state.get(key).filter(|_| self.index.is_needed(key))
+        self.state.get(key).filter(|_| self.small_bytes.is_none() || self.index.is_needed(key))
     }
 
     fn size(&self, key: &Key) -> usize {
