@@ -34,6 +34,8 @@ pub const WITH_MOVES: u8 = 6;
 pub const WITH_BUDGETS: u8 = 7;
 /// The first format whose snapshots hold the common part of every workspace's objects once.
 pub const WITH_SKELETONS: u8 = 7;
+/// The first format in which a restored group restates its moved workspaces before another group pulls them.
+pub const WITH_RESTATED_MOVES: u8 = 7;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

@@ -188,6 +188,12 @@ impl State {
             return Ok(());
         }
         let lost = self.salvage(learned, (restored.at_ms, time_ms))?;
+        // The group pulls next. It may know an arrival that the backup lacked, and must not see the epoch before it.
+        if learned.whole && self.format >= format::WITH_RESTATED_MOVES {
+            let changes = self.own.restate(|row| row.custody.is_some());
+            self.tree.share(&changes);
+            self.restarted |= !changes.is_empty();
+        }
         if let Some(restored) = &mut self.restored {
             restored.lost += lost;
             if learned.whole {

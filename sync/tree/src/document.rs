@@ -292,6 +292,12 @@ impl Document {
         self.live_registers().map(|(_, register)| decode(&self.read(register)))
     }
 
+    /// The rows that were written after this generation had restated the previous one.
+    pub(crate) fn later_rows(&self) -> impl Iterator<Item = Row> + '_ {
+        let later = self.live_registers().filter(|(_, register)| register.sequence > self.restated);
+        later.map(|(_, register)| decode(&self.read(register)))
+    }
+
     /// As [`Self::rows`], with contents that are parts of the changes.
     pub(crate) fn shared_rows(&self) -> impl Iterator<Item = Row> + '_ {
         let row = |(_, register)| Row::decode_shared(&self.read(register)).expect("a row is checked before it is held");

@@ -166,6 +166,17 @@ impl Documents {
         changes
     }
 
+    /// Restarts each document whose generation begins with an outdated version of a row that `matters`. A copy gets
+    /// the beginning of a generation atomically, and later changes one by one.
+    pub fn restate(&mut self, matters: impl Fn(&Row) -> bool) -> Vec<NewChange> {
+        let mut changes = self.commit();
+        let outdated = self.current.values().filter(|document| document.later_rows().any(|row| matters(&row)));
+        for id in outdated.map(|document| document.id().clone()).collect::<Vec<_>>() {
+            self.restart(id.ordinal, id.generation.saturating_add(1), &mut changes);
+        }
+        changes
+    }
+
     /// Merges a change from the owner. A change that is already held, or of a superseded generation, has no effect.
     ///
     /// # Errors
