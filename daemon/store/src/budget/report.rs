@@ -1,4 +1,4 @@
-//! Reports: what a subtree uses in one region, as a [record](crate::record) that the other regions copy.
+//! Reports: what a subtree uses in one region, as a [record] that the other regions copy.
 
 use hanse_base::id::ClusterId;
 use imbl::OrdMap;
