@@ -21,6 +21,7 @@ use crate::status::{LogPosition, Role};
 use crate::testing::disk::{Crash, FaultDisk};
 use crate::testing::machine::{ListMachine, Seen};
 use crate::testing::net::Hub;
+use crate::testing::wait::{wait_for, wait_for_async};
 
 struct Sole {
     group: Group,
@@ -378,15 +379,4 @@ async fn strangers_and_junk_get_an_answer_and_change_nothing() {
     let after = sole.group.status();
     assert_eq!((after.role, after.term, after.last_log), (before.role, before.term, before.last_log));
     sole.group.shutdown().await;
-}
-
-/// Looks again whenever something may have changed, which is soon.
-async fn wait_for(mut is_so: impl FnMut() -> bool) {
-    wait_for_async(move || std::future::ready(is_so())).await;
-}
-
-async fn wait_for_async<F: Future<Output = bool>>(mut is_so: impl FnMut() -> F) {
-    while !is_so().await {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
 }

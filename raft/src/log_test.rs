@@ -1,10 +1,12 @@
 //! The log under crashes and damage.
+//!
+//! An idle writer thread adds a note to the file. It may do so after any append, and after the log is opened.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::disk::RealDisk;
+use hanse_base::disk::{Disk, RealDisk};
 use hanse_base::id::{DaemonId, GroupId};
 use openraft::storage::IOFlushed;
 use openraft::type_config::TypeConfigExt;
@@ -21,6 +23,7 @@ use crate::record::{Record, RecordKind, encode};
 use crate::recover::{Base, put_base};
 use crate::segment::{Header, Identity};
 use crate::testing::disk::{Crash, FaultDisk};
+use crate::testing::wait::wait_for;
 
 const DIRECTORY: &str = "/group";
 
@@ -45,6 +48,19 @@ async fn append(log: &Log, entries: Vec<Entry>) -> std::io::Result<()> {
     let (done, durable) = Kind::oneshot();
     log.append(entries.into_iter(), IOFlushed::signal(done)).await?;
     durable.await.unwrap()
+}
+
+/// The offset at which the entry's record ends in the file.
+fn end_of(entry: &Entry, file: &[u8]) -> usize {
+    let mut form = Writer::default();
+    put_entry(&mut form, entry);
+    let form = form.into_vec();
+    file.windows(form.len()).position(|bytes| bytes == form).unwrap() + form.len()
+}
+
+/// Waits for the note that follows the last entry of a log with one file.
+async fn wait_for_note(disk: &FaultDisk, last: &Entry) {
+    wait_for(|| disk.contents().iter().all(|(_, file)| file.len() > end_of(last, file))).await;
 }
 
 /// Everything that can be seen of a log.
@@ -198,7 +214,8 @@ async fn sample(disk: &FaultDisk) -> Picture {
     for index in 0..12 {
         append(&log, vec![entry(1, index, 150)]).await.unwrap();
     }
-    log.purge(log_id(1, 3)).await.unwrap();
+    // The first segment stays: it has at least four entries, however many notes stand between them.
+    log.purge(log_id(1, 2)).await.unwrap();
     append(&log, vec![entry(1, 12, 10)]).await.unwrap();
     log.save_committed(log_id(1, 12));
     log.close();
@@ -212,7 +229,7 @@ async fn sample(disk: &FaultDisk) -> Picture {
 async fn a_flipped_bit_anywhere_is_refused_or_harmless() {
     let disk = FaultDisk::default();
     let whole = sample(&disk).await;
-    assert_eq!(whole.entries.len(), 9);
+    assert_eq!(whole.entries.len(), 10);
     let mut refused = 0;
     for (path, bytes) in disk.contents() {
         for at in 0..bytes.len() {
@@ -266,15 +283,13 @@ async fn damage_to_the_last_acknowledged_batch_is_not_taken_for_a_torn_write() {
     let disk = FaultDisk::default();
     let log = open(&disk).unwrap();
     append(&log, vec![entry(1, 0, 20)]).await.unwrap();
-    let (path, acknowledged) = disk.contents().pop().unwrap();
     // Nobody closes the log; the note is written when the queue is idle.
-    while disk.contents()[0].1.len() == acknowledged.len() {
-        tokio::task::yield_now().await;
-    }
+    wait_for_note(&disk, &entry(1, 0, 20)).await;
     disk.crash(Crash::KeepAll);
     log.close();
-    let mut bytes = disk.contents().pop().unwrap().1;
-    bytes[acknowledged.len() - 1] ^= 1;
+    let (path, mut bytes) = disk.contents().pop().unwrap();
+    let acknowledged = end_of(&entry(1, 0, 20), &bytes);
+    bytes[acknowledged - 1] ^= 1;
     disk.replace(&path, bytes);
     assert!(matches!(open(&disk), Err(StartError::Damaged { .. })));
 }
@@ -287,7 +302,7 @@ async fn a_missing_segment_is_refused() {
     assert!(paths.len() > 2);
     for path in &paths[..paths.len() - 1] {
         let damaged = disk.copy();
-        hanse_base::disk::Disk::remove(&damaged, path).unwrap();
+        damaged.remove(path).unwrap();
         assert!(matches!(open(&damaged), Err(StartError::Damaged { .. })), "{}", path.display());
     }
 }
@@ -298,11 +313,10 @@ async fn a_torn_tail_is_cut_at_every_length() {
     let log = open(&disk).unwrap();
     append(&log, vec![entry(1, 0, 20)]).await.unwrap();
     let first = snapshot(&log).await;
-    let (path, durable) = disk.contents().pop().unwrap();
     append(&log, vec![entry(1, 1, 20), entry(1, 2, 20)]).await.unwrap();
-    let (_, whole) = disk.contents().pop().unwrap();
     log.close();
-    for length in durable.len()..whole.len() {
+    let (path, whole) = disk.contents().pop().unwrap();
+    for length in end_of(&entry(1, 0, 20), &whole)..whole.len() {
         let torn = disk.copy();
         torn.replace(&path, whole[..length].to_vec());
         let log = open(&torn).unwrap();
@@ -324,18 +338,18 @@ async fn what_an_opened_log_shows_is_durable_even_if_it_was_not_synced_before() 
     let disk = FaultDisk::default();
     let log = open(&disk).unwrap();
     append(&log, vec![entry(1, 0, 20)]).await.unwrap();
-    disk.slow_syncs(std::time::Duration::from_millis(200));
-    let appends = disk.appends();
-    log.append(std::iter::once(entry(1, 1, 20)), IOFlushed::noop()).await.unwrap();
-    while snapshot(&log).await.entries.len() < 2 || disk.appends() == appends {
-        tokio::task::yield_now().await;
-    }
-    // The process is killed between the write and the end of the sync.
-    disk.crash(Crash::KeepAll);
-    disk.slow_syncs(std::time::Duration::ZERO);
     log.close();
+    let (path, synced) = disk.contents().pop().unwrap();
+    let ahead = disk.copy();
+    let log = open(&ahead).unwrap();
+    append(&log, vec![entry(1, 1, 20)]).await.unwrap();
+    log.close();
+    let (_, written) = ahead.contents().pop().unwrap();
+    // The file of a process that was killed between the write of the second entry and its sync.
+    disk.open(&path).unwrap().append(&written[synced.len()..end_of(&entry(1, 1, 20), &written)]).unwrap();
     let log = open(&disk).unwrap();
     let shown = snapshot(&log).await;
+    assert_eq!(shown.next(), 2);
     disk.crash(Crash::LoseAll);
     log.close();
     let log = open(&disk).unwrap();
@@ -385,11 +399,12 @@ async fn entries_that_wait_together_share_one_append_and_one_sync() {
     let log =
         Log::open(Arc::new(disk.clone()), Path::new(DIRECTORY), identity(), &Limits::default(), (1, None)).unwrap();
     append(&log, vec![entry(1, 0, 10)]).await.unwrap();
+    wait_for_note(&disk, &entry(1, 0, 10)).await;
     let (syncs, appends) = (disk.syncs(), disk.appends());
     let entries: Vec<_> = (1..1001).map(|index| entry(1, index, 10)).collect();
     append(&log, entries).await.unwrap();
     assert_eq!(disk.syncs() - syncs, 1);
-    assert!(disk.appends() - appends <= 2, "the entries, and perhaps a note about the ones before");
+    assert!(disk.appends() - appends <= 2, "the entries, and perhaps a note about them");
     log.close();
 }
 
@@ -408,7 +423,8 @@ async fn purged_segments_leave_the_disk() {
     assert!(before > 10 && after <= 4, "{before} files, then {after}");
     let bytes: usize = disk.contents().iter().map(|(_, bytes)| bytes.len()).sum();
     let log = open(&disk).unwrap();
-    assert_eq!(log.extent().disk_bytes, bytes as u64);
+    let extent = log.extent();
+    assert_eq!(extent.disk_bytes - extent.written_bytes, bytes as u64);
     assert_eq!(snapshot(&log).await.entries.len(), 10);
     log.close();
 }

@@ -4,3 +4,4 @@
 pub(crate) mod disk;
 pub(crate) mod machine;
 pub(crate) mod net;
+pub(crate) mod wait;
