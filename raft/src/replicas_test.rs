@@ -80,7 +80,9 @@ impl Trio {
 
     /// The leader that a majority of the running replicas agrees on.
     async fn leader(&self) -> DaemonId {
+        let begun = std::time::Instant::now();
         loop {
+            assert!(begun.elapsed() < Duration::from_secs(60), "no leader takes a proposal");
             for (daemon, (group, _)) in &self.running {
                 if group.status().role == Role::Leader && group.propose(Bytes::from_static(b"probe")).await.is_ok() {
                     return *daemon;
@@ -92,13 +94,13 @@ impl Trio {
 
     /// A replica that leads, whether it can write or not.
     async fn leader_now(&self) -> DaemonId {
-        loop {
-            let leads = |group: &Group| group.status().role == Role::Leader;
-            if let Some((daemon, _)) = self.running.iter().find(|(_, (group, _))| leads(group)) {
-                return *daemon;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        let mut leader = None;
+        until("a leader", || {
+            leader = self.running.keys().copied().find(|daemon| self.group(*daemon).status().role == Role::Leader);
+            leader.is_some()
+        })
+        .await;
+        leader.unwrap()
     }
 
     async fn follower(&self) -> DaemonId {
@@ -341,9 +343,7 @@ async fn a_follower_whose_disk_went_back_in_time_stops_and_the_leader_goes_on() 
     trio.propose(leader, &command(1)).await;
     let matched = async |trio: &Trio, index: LogIndex| {
         let held = |group: &Group| group.status().followers.get(&follower).and_then(|status| status.matched);
-        while held(trio.group(leader)) < Some(index) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until("the follower's acknowledgement", || held(trio.group(leader)) >= Some(index)).await;
     };
     let first = trio.propose(leader, &command(2)).await.index;
     matched(&trio, first).await;
@@ -380,9 +380,7 @@ async fn who_holds_a_committed_entry_that_its_group_has_lost_says_so_and_does_no
     let old = trio.disks[&two].copy();
     let lost = trio.propose(one, &command(2)).await.index;
     for daemon in [one, two] {
-        while trio.group(daemon).status().committed < Some(lost) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until("the commit", || trio.group(daemon).status().committed >= Some(lost)).await;
         let (group, _) = trio.running.remove(&daemon).unwrap();
         group.shutdown().await;
         trio.hub.leave(daemon);
@@ -426,14 +424,7 @@ async fn a_leader_that_shuts_down_hands_over_first() {
     let (group, _) = trio.running.remove(&old).unwrap();
     group.shutdown().await;
     trio.hub.leave(old);
-    let by = loop {
-        let leads = |daemon: &&DaemonId| trio.group(**daemon).status().role == Role::Leader;
-        if let Some(by) = trio.running.keys().find(leads) {
-            break *by;
-        }
-        // On a busy machine the successor needs a moment until it knows.
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    };
+    let by = trio.leader_now().await;
     trio.propose(by, &command(1)).await;
     trio.stop().await;
 }
@@ -641,9 +632,11 @@ async fn one_voter_grows_to_three_and_shrinks_again_whoever_leads() {
     trio.propose(ALL[0], &command(1)).await;
     only.add_learners(BTreeSet::from([ALL[1], ALL[2]])).await.unwrap();
     for daemon in &ALL[1..] {
-        while only.status().followers[daemon].lag > 0 || only.status().followers[daemon].heard.is_none() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        until("the learner's log", || {
+            let follower = &only.status().followers[daemon];
+            follower.lag == 0 && follower.heard.is_some()
+        })
+        .await;
     }
     only.set_voters(BTreeSet::from([ALL[0], ALL[1]])).await.unwrap();
     only.set_voters(BTreeSet::from(ALL)).await.unwrap();
