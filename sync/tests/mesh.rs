@@ -247,13 +247,13 @@ async fn junk_on_the_port_does_no_harm() {
             drop(socket.send_to(&initial, target));
         }
     });
-    let mut count = 0;
-    while flood.try_join_next().is_none() {
+    // The last call begins after the flood has ended.
+    let mut is_over = false;
+    while !is_over {
+        is_over = flood.try_join_next().is_some();
         let asked = Bytes::from_static(b"still there");
         assert_eq!(one.mesh.call(TWO, StreamKind::Raft, asked.clone(), LONG).await, Ok(asked));
-        count += 1;
     }
-    assert!(count > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

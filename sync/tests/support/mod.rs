@@ -191,9 +191,11 @@ pub fn echo(mut incoming: mpsc::Receiver<Incoming>) -> JoinSet<()> {
     tasks
 }
 
-/// Asks again and again until the condition holds; the test's own limit ends it otherwise.
+/// Asks again and again until the condition holds. Panics after two minutes.
 pub async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    let begun = std::time::Instant::now();
     while !holds().await {
+        assert!(begun.elapsed() < Duration::from_secs(120), "a condition does not hold after two minutes");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
