@@ -1,8 +1,8 @@
 //! Under a memory cap, tenants fill a region in every way: each is refused, no daemon of any region ends, a quiet tenant
 //! goes on, and deleting frees the room.
 //!
-//! `HANSE_MEMORY_CAP` is the cap in bytes. Without it the cap is 300 MB, only the first way fills it, and a small budget
-//! ends the others, which would take a debug build many minutes.
+//! `HANSE_MEMORY_CAP` is the cap in bytes. Without it the cap is 300 MB on two cores, only the first way fills it, and a
+//! small budget ends the others, which would take a debug build many minutes.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -51,8 +51,10 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
     let given = std::env::var("HANSE_MEMORY_CAP").ok().map(|cap| cap.parse::<u64>()).transpose()?;
     let mut federation = Federation::up("eu,us", 1)?;
     federation.stop()?;
+    // The cap counts a stack of 16 MiB for each worker thread. The heap must be the same with any number of cores.
+    let workers = std::thread::available_parallelism()?.get().clamp(2, 8) as u64;
     for name in DAEMONS {
-        federation.start_within(name, given.unwrap_or(300_000_000))?;
+        federation.start_within(name, given.unwrap_or(300_000_000 + ((workers - 2) << 24)))?;
     }
     runtime()?.block_on(async {
         try_join_all(DAEMONS.map(|name| federation.ready(name))).await?;
