@@ -64,11 +64,16 @@ impl fmt::Display for Excess {
     }
 }
 
+/// Whether the workspace with this id holds unrelated tenants: `root`, and the parent of all home workspaces.
+pub(crate) fn is_container(id: &str) -> bool {
+    let first = id.split_once('-').filter(|(_, round)| round.parse::<u64>().is_ok()).map_or(id, |(first, _)| first);
+    id == ROOT || first == HOMES
+}
+
 /// The defaults that apply to the workspace with this id. `root` and the parent of all home workspaces have none.
 #[must_use]
 pub fn defaults_of<'a>(id: &str, defaults: &'a Limits) -> &'a Limits {
-    let first = id.split_once('-').filter(|(_, round)| round.parse::<u64>().is_ok()).map_or(id, |(first, _)| first);
-    if id == ROOT || first == HOMES { &Limits::NONE } else { defaults }
+    if is_container(id) { &Limits::NONE } else { defaults }
 }
 
 impl Txn {

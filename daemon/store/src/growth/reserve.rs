@@ -12,7 +12,7 @@ use hanse_base::id::ClusterId;
 
 use super::{COPY_SLACK_BYTES, SLACK_BYTES, grows, is_vital};
 use crate::budget::tally::{Tally, Use};
-use crate::budget::{Demand, HOMES};
+use crate::budget::{Demand, is_container};
 use crate::state::{LOGICAL_CLUSTERS_PREFIX, ROOT, State};
 use crate::txn::{Operation, Txn};
 
@@ -186,9 +186,8 @@ impl Reserve {
 
 /// The accounts that a demand is charged to, the whole tree first.
 fn accounts(state: &State, demand: &Demand) -> Vec<Account> {
-    let is_container = |id: &ClusterId| [ROOT, HOMES].contains(&id.as_str());
-    let own = is_container(&demand.workspace).then(|| Account::Container(demand.workspace.clone()));
-    let tenants = state.charged(demand).filter(|id| !is_container(id)).cloned();
+    let own = is_container(demand.workspace.as_str()).then(|| Account::Container(demand.workspace.clone()));
+    let tenants = state.charged(demand).filter(|id| !is_container(id.as_str())).cloned();
     let subtrees = tenants.chain(ClusterId::new(ROOT).ok()).map(Account::Subtree);
     let mut accounts: Vec<Account> = own.into_iter().chain(subtrees).collect();
     accounts.reverse();

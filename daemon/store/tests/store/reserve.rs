@@ -52,6 +52,16 @@ fn a_tenant_gets_a_quarter_and_its_child_a_sixteenth() {
 }
 
 #[test]
+fn a_home_in_a_recreated_parent_is_a_tenant() {
+    let mut machine = tenants();
+    for (name, parent) in [("homes-2", "root"), ("g", "homes-2")] {
+        done(&mut machine, txn(vec![create(name, parent, name)]));
+    }
+    let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
+    assert_eq!(flood(&mut machine, &reserve, "g"), (40, "root:homes-2:g".to_owned()));
+}
+
+#[test]
 fn floods_leave_room_for_the_quiet_and_a_deletion_gives_room_back() {
     let mut machine = tenants();
     let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
