@@ -65,7 +65,8 @@ impl State {
         all.take_while(move |id| !counting.contains(id))
     }
 
-    fn demand(&self, operation: &Operation) -> Option<Demand> {
+    /// The demand of one operation; `None` if it adds to no workspace.
+    pub(crate) fn demand(&self, operation: &Operation) -> Option<Demand> {
         match operation {
             Operation::Put(key, draft) => self.demand_of_object(key, draft),
             Operation::CreateWorkspace(new) => Some(self.demand_of_workspace(new)),

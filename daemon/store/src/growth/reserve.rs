@@ -120,9 +120,16 @@ impl Reserve {
     pub fn admit(&self, state: &State, txn: &Txn) -> Result<Claim, NoRoom> {
         let mut claim = Claim { claimed: Arc::clone(&self.claimed), parts: Vec::new() };
         let is_local = self.holder == Holder::Local;
-        for operation in txn.operations.iter().filter(|operation| !makes_room(state, operation)) {
-            let entries = if is_local { entry_bytes(state, operation) } else { 0 };
-            let demand = state.demands(std::slice::from_ref(operation)).pop().or_else(|| match operation {
+        // A move adds no memory, and its demand would visit the whole subtree.
+        for operation in txn.operations.iter().filter(|operation| !matches!(operation, Operation::MoveWorkspace { .. }))
+        {
+            let demand = state.demand(operation);
+            let entries = entry_bytes(state, operation);
+            if entries == 0 && makes_room(state, operation, demand.as_ref()) {
+                continue;
+            }
+            let entries = if is_local { entries } else { 0 };
+            let demand = demand.or_else(|| match operation {
                 Operation::Put(key, _) if entries > 0 => Some(Demand::new(key.cluster(), Use::default())),
                 _ => None,
             });
@@ -196,22 +203,16 @@ fn accounts(state: &State, demand: &Demand) -> Vec<Account> {
 
 /// Whether an operation passes any shortage, because a deletion, a move or a new budget may need it. An object can
 /// grow by such steps only to the end of its size class.
-fn makes_room(state: &State, operation: &Operation) -> bool {
-    let is_small_edit = || {
-        let demands = state.demands(std::slice::from_ref(operation));
-        demands.iter().all(|demand| demand.is_edit && demand.adds.bytes + demand.adds.derived <= SLACK_BYTES as u64)
-    };
+fn makes_room(state: &State, operation: &Operation, demand: Option<&Demand>) -> bool {
+    let is_small = demand.is_none_or(|demand| demand.adds.bytes + demand.adds.derived <= SLACK_BYTES as u64);
+    let is_small_edit = is_small && demand.is_none_or(|demand| demand.is_edit);
     match operation {
         Operation::Put(key, draft) if draft.deleting || key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX) => {
             let begins = draft.deleting && state.get(key).is_some_and(|stored| !stored.deleting());
-            entry_bytes(state, operation) == 0 && !grows(operation, state) && (begins || is_small_edit())
+            !grows(operation, state) && (begins || is_small_edit)
         }
-        Operation::UpdateWorkspace { deleting: true, .. } => state
-            .demands(std::slice::from_ref(operation))
-            .iter()
-            .all(|demand| demand.adds.derived <= SLACK_BYTES as u64),
-        Operation::UpdateWorkspace { .. } => is_small_edit(),
-        Operation::MoveWorkspace { .. } => true,
+        Operation::UpdateWorkspace { deleting: true, .. } => is_small,
+        Operation::UpdateWorkspace { .. } => is_small_edit,
         _ => false,
     }
 }
