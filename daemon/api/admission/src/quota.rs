@@ -78,7 +78,7 @@ pub(crate) fn preconditions(
         && let Err(Refusal::OverQuota { quota, exceeded }) = state.rehearse(&std::mem::take(&mut preconditions))
     {
         let subject = context.subject(metadata::name(&operation.object));
-        return Err(ApiError::forbidden(subject, over_quota(&quota, &exceeded)));
+        return Err(ApiError::OverLimit(subject, over_quota(&quota, &exceeded)));
     }
     if let Some(namespace) = context.path.namespace.as_deref().filter(|_| context.kind.namespaced) {
         for Limit { quota, item, limit } in limits(state, cluster, Some(namespace), &name) {

@@ -50,7 +50,7 @@ pub(crate) fn check(
             "the workspace has reached its total {what} limit ({limit}): delete something, or have an administrator set the annotation {key} \
              of its LogicalCluster"
         );
-        Err(ApiError::forbidden(context.subject(metadata::name(object)), why))
+        Err(ApiError::OverLimit(context.subject(metadata::name(object)), why))
     };
     let (usage, defaults) = (state.usage(cluster), &context.services.workspaces);
     // As in kcp, events are neither counted nor refused.

@@ -71,8 +71,8 @@ pub fn refused(context: &Context<'_>, key: &Key, refusal: Refusal) -> ApiError {
         Refusal::Malformed { why } | Refusal::Forbidden { why } => {
             ApiError::Internal(format!("the transaction was refused: {why}"))
         }
-        Refusal::OverBudget(excess) => ApiError::forbidden(subject(), excess.to_string()),
-        Refusal::OverQuota { quota, exceeded } => ApiError::forbidden(subject(), over_quota(&quota, &exceeded)),
+        Refusal::OverBudget(excess) => ApiError::OverLimit(subject(), excess.to_string()),
+        Refusal::OverQuota { quota, exceeded } => ApiError::OverLimit(subject(), over_quota(&quota, &exceeded)),
     }
 }
 

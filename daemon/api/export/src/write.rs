@@ -315,7 +315,8 @@ fn would_break(broken: &[String]) -> String {
 }
 
 fn over_budget(context: &Context<'_>, object: &Value, refusal: &Refusal) -> ApiError {
-    forbidden(context, object, format!("every region builds a definition for each resource of each export: {refusal}"))
+    let why = format!("every region builds a definition for each resource of each export: {refusal}");
+    ApiError::OverLimit(context.subject(metadata::name(object)), why)
 }
 
 fn forbidden(context: &Context<'_>, object: &Value, why: String) -> ApiError {

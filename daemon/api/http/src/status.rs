@@ -82,6 +82,8 @@ pub enum ApiError {
     Unauthorized,
     /// 403, about a resource. The text follows "is forbidden: ".
     Forbidden(Subject, String, Vec<Cause>),
+    /// 403: a budget, a quota or a workspace's limit is exceeded. Clients cannot tell it from [`ApiError::Forbidden`].
+    OverLimit(Subject, String),
     /// 403, about a non-resource URL. The text follows "forbidden: ".
     ForbiddenPath(String),
     /// A denial by a webhook or policy of the logical cluster, with its own code and reason.
@@ -189,7 +191,7 @@ impl ApiError {
         match self {
             Self::BadRequest(_) => 400,
             Self::Unauthorized => 401,
-            Self::Forbidden(..) | Self::ForbiddenPath(_) => 403,
+            Self::Forbidden(..) | Self::OverLimit(..) | Self::ForbiddenPath(_) => 403,
             Self::Denied(denial) => denial.code,
             Self::NotFound(_) | Self::NoSuchPath => 404,
             Self::MethodNotAllowed(..) | Self::MethodNotServed => 405,
@@ -220,7 +222,7 @@ impl ApiError {
             Self::Denied(denial) => &denial.reason,
             Self::BadRequest(_) => "BadRequest",
             Self::Unauthorized => "Unauthorized",
-            Self::Forbidden(..) | Self::ForbiddenPath(_) => "Forbidden",
+            Self::Forbidden(..) | Self::OverLimit(..) | Self::ForbiddenPath(_) => "Forbidden",
             Self::NotFound(_) | Self::NoSuchPath => "NotFound",
             Self::MethodNotAllowed(..) | Self::MethodNotServed => "MethodNotAllowed",
             Self::NotAcceptable(_) => "NotAcceptable",
@@ -257,10 +259,10 @@ impl ApiError {
             | Self::OutOfReach(text) => text.clone(),
             Self::Unauthorized => "Unauthorized".to_owned(),
             Self::Denied(denial) => denial.message.clone(),
-            Self::Forbidden(subject, why, _) if subject.name.is_empty() => {
+            Self::Forbidden(subject, why, _) | Self::OverLimit(subject, why) if subject.name.is_empty() => {
                 format!("{} is forbidden: {why}", subject.qualified())
             }
-            Self::Forbidden(subject, why, _) => {
+            Self::Forbidden(subject, why, _) | Self::OverLimit(subject, why) => {
                 format!("{} {} is forbidden: {why}", subject.qualified(), quote(&subject.name))
             }
             Self::ForbiddenPath(why) => format!("forbidden: {why}"),
@@ -345,6 +347,7 @@ impl ApiError {
             | Self::AlreadyExists(subject)
             | Self::StillLeaving(subject)
             | Self::GenerateNameConflict(subject)
+            | Self::OverLimit(subject, _)
             | Self::Conflict(subject, _) => subject.details(),
             Self::MethodNotAllowed(subject, _) => Details { name: String::new(), ..subject.details() },
             Self::ForbiddenPath(_) | Self::NoSuchPath | Self::Inapplicable => {
@@ -510,6 +513,7 @@ mod tests {
             Some(about),
         );
         check(&ApiError::forbidden(map(), "no"), 403, "Forbidden", r#"configmaps "x" is forbidden: no"#, Some(about));
+        assert_eq!(ApiError::OverLimit(map(), "no".into()).to_json(), ApiError::forbidden(map(), "no").to_json());
         check(
             &ApiError::forbidden(Subject::new("", "configmaps", ""), "no"),
             403,

@@ -367,9 +367,9 @@ pub(crate) fn refused(call: &Call<'_>, name: &str, parent: &ClusterId, refusal: 
         Refusal::Malformed { why } | Refusal::Forbidden { why } => {
             ApiError::BadRequest(format!("the workspace cannot be stored: {why}"))
         }
-        Refusal::OverBudget(excess) => ApiError::forbidden(call.subject(name), excess.to_string()),
+        Refusal::OverBudget(excess) => ApiError::OverLimit(call.subject(name), excess.to_string()),
         Refusal::OverQuota { quota, exceeded } => {
-            ApiError::forbidden(call.subject(name), write_rules::over_quota(&quota, &exceeded))
+            ApiError::OverLimit(call.subject(name), write_rules::over_quota(&quota, &exceeded))
         }
     }
 }

@@ -59,9 +59,5 @@ impl Attribution {
 }
 
 fn is_refusal(failure: &ApiError) -> bool {
-    match failure {
-        ApiError::TooManyRequests(_) | ApiError::StorageFull(_) => true,
-        ApiError::Forbidden(_, why, _) => why.starts_with("exceeded budget") || why.starts_with("exceeded quota"),
-        _ => false,
-    }
+    matches!(failure, ApiError::OverLimit(..) | ApiError::TooManyRequests(_) | ApiError::StorageFull(_))
 }

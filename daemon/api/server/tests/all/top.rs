@@ -60,6 +60,14 @@ async fn a_forwarded_request_and_its_refusal_count_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_limit_of_a_workspace_causes_a_refusal() {
+    let all = tenants().await;
+    all[1].annotate(SHOP, "core.kcp.io/max-total-objects", Some("1")).await;
+    all[1].post(&format!("{SHOP}{MAPS}"), &named("a")).await.expect(403);
+    assert_eq!(figure(&top(&all[0], "by=refusals").await, "root:acme:shop", "refusals"), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_write_of_a_workspace_in_another_region_counts_once() {
     let all = tenants().await;
     let requests = |page: Value| figure(&page, "root:acme", "requests");
