@@ -110,6 +110,16 @@ impl Body {
         }
     }
 
+    /// Whether the bytes contain a word without quotes. Quotes enclose each value of a skeleton, so such a word lies
+    /// wholly in the skeleton or wholly in a value.
+    pub(crate) fn contains(&self, word: &str) -> bool {
+        let finder = memchr::memmem::Finder::new(word);
+        match self {
+            Self::Filled(shared, values) => finder.find(&shared.0).is_some() || finder.find(values).is_some(),
+            Self::Whole(_) | Self::Line(..) | Self::Cut(..) => finder.find(&self.start(usize::MAX)).is_some(),
+        }
+    }
+
     /// The number of bytes.
     pub(crate) fn len(&self) -> usize {
         match self {
@@ -290,6 +300,15 @@ mod tests {
         assert_eq!((body.joined(), body.len()), (large.clone(), large.len()));
         assert!(large.starts_with(&body.start(5_000)) && body.start(5_000).len() >= 5_000);
         assert_eq!(*body.start(1_000_000), *large);
+    }
+
+    #[test]
+    fn a_word_is_found_in_a_skeleton_and_in_its_values() {
+        let bytes = br#"{"uid":"value","key":1}"#;
+        let (shared, values) = crate::skeleton::split(bytes).unwrap();
+        for body in [Body::Filled(Pool::default().skeleton(&shared), values), Body::Whole(Bytes::from_static(bytes))] {
+            assert_eq!(["key", "value", "other"].map(|word| body.contains(word)), [true, true, false]);
+        }
     }
 
     #[test]

@@ -155,6 +155,12 @@ impl Object {
         self.body.start(start.len()).starts_with(start)
     }
 
+    /// Whether [`Object::bytes`] contains a word that has no quotes. Does not assemble a repeated object.
+    #[must_use]
+    pub fn contains_word(&self, word: &str) -> bool {
+        self.body.contains(word)
+    }
+
     /// The length of [`Object::bytes`], without assembling them.
     #[must_use]
     pub fn size(&self) -> usize {

@@ -38,9 +38,9 @@ pub(crate) fn check(
     let Some(stored) = logical_cluster::key(cluster).filter(|_| !is_exempt).and_then(|key| state.get(&key)) else {
         return Ok(());
     };
-    let bytes = stored.bytes();
-    let has_own = std::str::from_utf8(&bytes).is_ok_and(|text| text.contains("/max-total-"));
-    let description: Value = if has_own { serde_json::from_slice(&bytes).unwrap_or_default() } else { Value::Null };
+    let has_own = stored.contains_word("/max-total-");
+    let description: Value =
+        if has_own { serde_json::from_slice(&stored.bytes()).unwrap_or_default() } else { Value::Null };
     let limit = |key, default| {
         Some(metadata::annotation(&description, key).and_then(logical_cluster::limit_of).unwrap_or(default))
             .filter(|limit| *limit > 0)
