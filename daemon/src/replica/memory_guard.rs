@@ -14,8 +14,8 @@ use hanse_api_publication::copy;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, LogIndex, Revision};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
-use hanse_store::growth::reserve::{Claim, Holder, NoRoom, Reserve};
-use hanse_store::growth::shortage::{self, Shortage};
+use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim};
+use hanse_store::growth::shortage::{self, MemoryShortage};
 use hanse_store::home::{Home, Memory, MemoryLevel};
 use hanse_store::record;
 use hanse_store::state::State;
@@ -47,8 +47,8 @@ pub(crate) struct MemoryGuard {
 
 #[derive(Default)]
 struct Reserves {
-    local: Option<Reserve>,
-    remote: Option<Reserve>,
+    local: Option<MemoryReserve>,
+    remote: Option<MemoryReserve>,
 }
 
 impl MemoryGuard {
@@ -72,7 +72,7 @@ impl MemoryGuard {
     ///
     /// # Errors
     /// It does not fit into one of them.
-    pub(crate) fn admit(&self, txn: &Txn) -> Result<Vec<Claim>, NoRoom> {
+    pub(crate) fn admit(&self, txn: &Txn) -> Result<Vec<ReserveClaim>, NoRoom> {
         let reserves = self.reserves.read().unwrap_or_else(PoisonError::into_inner);
         reserves.local.iter().chain(&reserves.remote).map(|reserve| reserve.admit(&self.hub.view(), txn)).collect()
     }
@@ -83,9 +83,9 @@ impl MemoryGuard {
         let state = self.hub.view();
         let local = self.gauge.reading().reserve.into_iter().chain(shortage::reserve(&state)).min();
         let remote = tightest_region(&state, self.clock.wall_ms());
-        let next = |before: Option<Reserve>, holder: Holder, bytes: u64| match before {
+        let next = |before: Option<MemoryReserve>, holder: Holder, bytes: u64| match before {
             Some(reserve) => reserve.resized(holder, bytes),
-            None => Reserve::new(&state, holder, bytes),
+            None => MemoryReserve::new(&state, holder, bytes),
         };
         let before = std::mem::take(&mut *reserves);
         reserves.local = local.map(|bytes| next(before.local, Holder::Local, bytes));
@@ -144,7 +144,7 @@ fn records(state: &State, own: DaemonId, reserve: Option<u64>, now_ms: u64) -> T
             txn.operations.push(Operation::Delete(key));
         }
     }
-    let put = |reserve| record::put(&shortage::key(own), &Shortage { reserve, confirmed_ms: now_ms });
+    let put = |reserve| record::put(&shortage::key(own), &MemoryShortage { reserve, confirmed_ms: now_ms });
     txn.operations.extend(unrecorded.map(put));
     txn
 }

@@ -1,7 +1,7 @@
 //! Subjects a request's transaction to the [budgets](hanse_store::budget) of its workspace and all ancestors.
 //!
-//! Every creation and change of an object or a Workspace is committed through [`Charge::submit`]. Deletions, restores
-//! and moves between regions are not.
+//! Every creation and change of an object or a Workspace is committed through [`BudgetMode::submit`]. Deletions,
+//! restores and moves between regions are not.
 
 use hanse_schema::metadata;
 use hanse_store::budget::{Demand, Limits, Measure};
@@ -19,7 +19,7 @@ use hanse_api_kinds::logical_cluster::pending;
 
 /// How budgets apply to a write. Its bytes count afterwards in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Charge {
+pub enum BudgetMode {
     /// It must fit.
     Full,
     /// It helps to make room, so it may add [`SLACK_BYTES`] to a full budget. A tenant can repeat such writes, so this
@@ -29,8 +29,8 @@ pub enum Charge {
     Exempt,
 }
 
-impl Charge {
-    /// The charge for changing `old` into `object`.
+impl BudgetMode {
+    /// The mode for changing `old` into `object`.
     #[must_use]
     pub fn of_change(context: &Context<'_>, object: &Value, old: &Value) -> Self {
         let describes_cluster = is_logical_cluster(context.kind);

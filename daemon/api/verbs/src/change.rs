@@ -23,7 +23,7 @@ use serde_json::Value;
 use crate::call::Call;
 use crate::create::store_new;
 use crate::write::{Desired, Write, WriteResult};
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_http::memory;
 use hanse_api_http::query::WriteOptions;
@@ -122,7 +122,7 @@ enum Step {
 
 struct Proposal {
     txn: Txn,
-    charge: Charge,
+    budget_mode: BudgetMode,
     warnings: Vec<String>,
     draft: hanse_store::object::Draft,
     /// Held until the transaction has completed.
@@ -153,7 +153,7 @@ async fn attempt(
     if !ends && call.view.passes(current) && write.object() == write.old() {
         return Ok(Some(Step::Nothing(WriteResult { bytes: current.bytes(), warnings: write.into_warnings() })));
     }
-    let charge = if ends { Charge::Exempt } else { Charge::of_change(call, write.object(), write.old()) };
+    let budget_mode = if ends { BudgetMode::Exempt } else { BudgetMode::of_change(call, write.object(), write.old()) };
     let (draft, warnings) = write.into_draft().await?;
     if !ends && current.is_of(&draft) {
         return Ok(Some(Step::Nothing(WriteResult { bytes: current.bytes(), warnings })));
@@ -162,7 +162,7 @@ async fn attempt(
     operations.insert(0, operation);
     if options.dry_run {
         let state = call.home.read_linearizable().await?;
-        charge.check(call, &state, &operations).map_err(|refusal| write_rules::refused(call, key, refusal))?;
+        budget_mode.check(call, &state, &operations).map_err(|refusal| write_rules::refused(call, key, refusal))?;
         // A dry run's response shows the object's current revision.
         return Ok(Some(Step::Nothing(WriteResult { bytes: stored(&draft, current.revision())?, warnings })));
     }
@@ -170,7 +170,7 @@ async fn attempt(
         vec![Precondition::ClusterHome(key.cluster()), Precondition::At(key.clone(), current.revision())];
     preconditions.extend(conditions);
     let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
-    Ok(Some(Step::Propose(Proposal { txn, charge, warnings, draft, lock })))
+    Ok(Some(Step::Propose(Proposal { txn, budget_mode, warnings, draft, lock })))
 }
 
 /// Checks the client's `resourceVersion` against the stored one. Some kinds require one.
@@ -185,7 +185,7 @@ fn expect_version(call: &Call<'_>, name: &str, object: &Value, old: &Value) -> R
 
 /// Submits the transaction. Returns `None` on a conflict with another write.
 async fn propose(call: &Call<'_>, key: &Key, proposal: Proposal) -> Result<Option<WriteResult>, ApiError> {
-    let outcome = proposal.charge.submit(call, proposal.txn).await?;
+    let outcome = proposal.budget_mode.submit(call, proposal.txn).await?;
     drop(proposal.lock);
     match outcome {
         Outcome::Done { first, .. } => {

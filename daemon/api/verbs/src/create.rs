@@ -12,7 +12,7 @@ use crate::call::Call;
 use crate::namespace_defaults::NamespaceTemplate;
 use crate::response_format::ResponseFormat;
 use crate::write::{Desired, Write, WriteResult};
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::Response;
 use hanse_api_http::limits::ATTEMPTS_MAX;
@@ -107,14 +107,14 @@ async fn propose(
     }
     if dry_run {
         let state = call.home.read_linearizable().await?;
-        let rehearsed = state.rehearse(&preconditions).and_then(|()| Charge::Full.check(call, &state, &operations));
+        let rehearsed = state.rehearse(&preconditions).and_then(|()| BudgetMode::Full.check(call, &state, &operations));
         return rehearsed.map_or_else(
             |refusal| Err(write_rules::refused(call, key, refusal)),
             |()| stored_object::unstored(&draft),
         );
     }
     let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
-    match Charge::Full.submit(call, txn).await? {
+    match BudgetMode::Full.submit(call, txn).await? {
         Outcome::Done { first, .. } => stored(&draft, first),
         Outcome::Refused(refusal) => {
             // An input of the object's status changed meanwhile. Report a conflict, so that the next attempt recomputes

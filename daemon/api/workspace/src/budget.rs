@@ -10,7 +10,7 @@ use hanse_store::budget::{ANNOTATION_PREFIX, Budget, Limits, Measure, UNLIMITED,
 use hanse_store::state::State;
 use serde_json::{Map, Value, json};
 
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
@@ -57,12 +57,12 @@ pub(super) async fn admit(
     Box::pin(call.services.policies.decide(parent, call.user, |rights| rights.expect(&action))).await
 }
 
-/// The charge for changing a Workspace. Lowering a budget passes a full one.
-pub(super) fn charge(call: &Call<'_>, object: &Value, old: &Value) -> Charge {
+/// The mode for changing a Workspace. Lowering a budget passes a full one.
+pub(super) fn mode(call: &Call<'_>, object: &Value, old: &Value) -> BudgetMode {
     if exceeds(&limits(call, old), &limits_after(call, object, old)) {
-        Charge::Lenient
+        BudgetMode::Lenient
     } else {
-        Charge::of_change(call, object, old)
+        BudgetMode::of_change(call, object, old)
     }
 }
 

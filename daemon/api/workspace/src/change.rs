@@ -22,7 +22,7 @@ use super::parent_admission::ParentAdmission;
 use super::row_write::{RowWrite, may_set_system_fields};
 use super::{RowView, Sender, budget, merge, orphan, row};
 use hanse_api_admission::Operation;
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::{forwarded_response, with_warnings};
@@ -371,15 +371,15 @@ async fn here(
         budget::admit(call, (&parent, key.name()), &object, &old).await?;
         let (id, version, is_same) = (row.id.clone(), row.version, content == before);
         let operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting }];
-        let charge = budget::charge(call, &object, &old);
+        let budget_mode = budget::mode(call, &object, &old);
         if intent.options.dry_run && !is_same {
-            let fits = charge.check(call, &call.home.read_local(), &operations);
+            let fits = budget_mode.check(call, &call.home.read_local(), &operations);
             fits.map_err(|refusal| refused(call, key.name(), &parent, refusal))?;
         }
         if intent.options.dry_run || is_same {
             return answered(form, &Bytes::from(object.to_string()), row.version, &warnings).map(Some);
         }
-        if let Some(bytes) = submit(call, key, &row, charge, vec![], operations).await?.or_written(&object) {
+        if let Some(bytes) = submit(call, key, &row, budget_mode, vec![], operations).await?.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }
     }
@@ -428,11 +428,11 @@ pub(crate) async fn submit(
     call: &Call<'_>,
     key: &Key,
     row: &RowView,
-    charge: Charge,
+    budget_mode: BudgetMode,
     preconditions: Vec<Precondition>,
     operations: Vec<txn::Operation>,
 ) -> Result<RowOutcome, ApiError> {
-    let last = match charge.submit(call, Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
+    let last = match budget_mode.submit(call, Txn { time_ms: call.now_ms(), preconditions, operations }).await? {
         Outcome::Done { last, .. } => last,
         Outcome::Refused(Refusal::Changed { .. }) => return Ok(RowOutcome::Overtaken),
         Outcome::Refused(Refusal::NotHome { cluster })
@@ -454,7 +454,7 @@ pub(crate) fn rehearse(
     row: &RowView,
     operations: Vec<txn::Operation>,
 ) -> Result<Bytes, ApiError> {
-    let fits = Charge::Full.check(call, state, &operations);
+    let fits = BudgetMode::Full.check(call, state, &operations);
     let txn = Txn { time_ms: call.now_ms(), preconditions: vec![], operations };
     let next = fits
         .and_then(|()| state.rehearsed(txn))
@@ -541,7 +541,7 @@ async fn delete_here(
         let content = content::of_row(&object);
         let mut operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting: true }];
         let preconditions = mark_cluster(call, &state, &found.row.id, &mut operations)?;
-        let outcome = submit(call, key, &found.row, Charge::Exempt, preconditions, operations).await?;
+        let outcome = submit(call, key, &found.row, BudgetMode::Exempt, preconditions, operations).await?;
         if let Some(bytes) = outcome.or_written(&object) {
             return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
         }

@@ -17,7 +17,7 @@ use super::row_write::{RowWrite, may_set_system_fields};
 use super::types::Inheritance;
 use super::{Sender, budget, merge, placement, types, whereabouts};
 use crate::spec::WorkspaceSpec;
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_context::services::Services;
 use hanse_api_export::defaults;
@@ -263,7 +263,7 @@ pub(super) async fn make(
         let next = view.rehearsed(txn).map_err(|refusal| refused(call, name, parent, refusal))?;
         return unstored(projected(&next, id));
     }
-    let last = match Charge::Full.submit(call, txn).await? {
+    let last = match BudgetMode::Full.submit(call, txn).await? {
         Outcome::Done { last, .. } => last,
         Outcome::Refused(Refusal::Exists { what }) if what == id.as_str() => {
             return repeated(call, (parent, id), name).await;
@@ -285,14 +285,14 @@ async fn expect_budget(
     (parent, name): (&ClusterId, &str),
     operations: &[Operation],
 ) -> Result<(), ApiError> {
-    if Charge::Full.check(call, &call.home.read_local(), operations).is_ok() {
+    if BudgetMode::Full.check(call, &call.home.read_local(), operations).is_ok() {
         return Ok(());
     }
     let state = call.home.read_linearizable().await?;
     if state.tree().child(parent, name).is_some() {
         return Ok(());
     }
-    Charge::Full.check(call, &state, operations).map_err(|refusal| refused(call, name, parent, refusal))
+    BudgetMode::Full.check(call, &state, operations).map_err(|refusal| refused(call, name, parent, refusal))
 }
 
 fn not_shown() -> ApiError {

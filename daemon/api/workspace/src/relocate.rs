@@ -15,7 +15,7 @@ use super::change::{Outbound, RowOutcome, elsewhere, expect_row, rehearse, settl
 use super::create::reserve;
 use super::row_write::RowWrite;
 use super::{Sender, arrival, budget, content, orphan, row, types};
-use hanse_api_admission::budget::Charge;
+use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_authz::decision::NO_ENTRY;
 use hanse_api_authz::rule::{Action, TENANCY};
@@ -91,7 +91,7 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             response::warn(&mut response, &warnings);
             return Ok(response);
         }
-        match submit(call, &key, &row, Charge::Full, quotas, operations).await? {
+        match submit(call, &key, &row, BudgetMode::Full, quotas, operations).await? {
             RowOutcome::Shown(bytes) => {
                 let mut response = form.object(StatusCode::OK, &bytes)?;
                 response.headers_mut().insert(ROW_VERSION, http::HeaderValue::from(version.saturating_add(1)));

@@ -1,8 +1,8 @@
 //! Divides the memory that a daemon has left among the subtrees that grow.
 //!
-//! A [`Reserve`] remembers the tally at the start of a shortage. From there a subtree may grow by a part of what its
-//! siblings have left of their parent's share. So a tenant that floods is refused soon, and however many flood, some
-//! room stays for the others. A subtree that deletes may use that room again at once.
+//! A [`MemoryReserve`] remembers the tally at the start of a shortage. From there a subtree may grow by a part of
+//! what its siblings have left of their parent's share. So a tenant that floods is refused soon, and however many
+//! flood, some room stays for the others. A subtree that deletes may use that room again at once.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -40,7 +40,7 @@ pub enum Holder {
 
 /// The memory by which the state may still grow.
 #[derive(Debug)]
-pub struct Reserve {
+pub struct MemoryReserve {
     holder: Holder,
     bytes: u64,
     baseline: Tally,
@@ -61,12 +61,12 @@ enum Account {
 
 /// The room of an admitted transaction. Drop it once the transaction is applied or has failed.
 #[derive(Debug)]
-pub struct Claim {
+pub struct ReserveClaim {
     claimed: Claimed,
     parts: Vec<(Account, u64)>,
 }
 
-impl Drop for Claim {
+impl Drop for ReserveClaim {
     fn drop(&mut self) {
         let mut claimed = self.claimed.lock().unwrap_or_else(PoisonError::into_inner);
         for (account, bytes) in self.parts.drain(..) {
@@ -100,7 +100,7 @@ impl fmt::Display for NoRoom {
     }
 }
 
-impl Reserve {
+impl MemoryReserve {
     /// A reserve that begins at this state.
     #[must_use]
     pub fn new(state: &State, holder: Holder, bytes: u64) -> Self {
@@ -117,8 +117,8 @@ impl Reserve {
     ///
     /// # Errors
     /// A subtree would exceed its share, or the transaction brings a parcel, a restore or a large copy.
-    pub fn admit(&self, state: &State, txn: &Txn) -> Result<Claim, NoRoom> {
-        let mut claim = Claim { claimed: Arc::clone(&self.claimed), parts: Vec::new() };
+    pub fn admit(&self, state: &State, txn: &Txn) -> Result<ReserveClaim, NoRoom> {
+        let mut claim = ReserveClaim { claimed: Arc::clone(&self.claimed), parts: Vec::new() };
         let is_local = self.holder == Holder::Local;
         // A move adds no memory, and its demand would visit the whole subtree.
         for operation in txn.operations.iter().filter(|operation| !matches!(operation, Operation::MoveWorkspace { .. }))
@@ -145,7 +145,7 @@ impl Reserve {
     }
 
     /// Adds a demand to a claim. The `lasting` bytes stay charged until the shortage ends.
-    fn charge(&self, state: &State, demand: &Demand, lasting: u64, claim: &mut Claim) -> Result<(), NoRoom> {
+    fn charge(&self, state: &State, demand: &Demand, lasting: u64, claim: &mut ReserveClaim) -> Result<(), NoRoom> {
         let bytes = self.memory(demand.adds);
         if bytes + lasting == 0 {
             return Ok(());

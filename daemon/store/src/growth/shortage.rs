@@ -16,7 +16,7 @@ pub const RESOURCE: &str = "records/memory";
 
 /// One daemon's shortage of memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shortage {
+pub struct MemoryShortage {
     /// The bytes by which the state may grow from the start of the shortage; 0 if the memory is exhausted.
     pub reserve: u64,
     /// When the daemon last confirmed it, in milliseconds since 1970.
@@ -31,7 +31,7 @@ pub fn key(daemon: DaemonId) -> Key {
 
 /// The shortages of the region's daemons.
 #[must_use]
-pub fn all(state: &State) -> Vec<(DaemonId, Shortage)> {
+pub fn all(state: &State) -> Vec<(DaemonId, MemoryShortage)> {
     let scope = record::scope(KIND);
     let records = state.list(&scope, None);
     records.filter_map(|(key, object)| Some((DaemonId(key.name().parse().ok()?), record::decode(object)?))).collect()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hanse_store::growth::reserve::{Holder, NoRoom, Reserve};
+use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom};
 use hanse_store::machine::Machine;
 use hanse_store::object::Draft;
 use hanse_store::staged::Stage;
@@ -23,7 +23,7 @@ fn tenants() -> Machine {
     machine
 }
 
-fn write(machine: &mut Machine, reserve: &Reserve, operation: Operation) -> Result<(), NoRoom> {
+fn write(machine: &mut Machine, reserve: &MemoryReserve, operation: Operation) -> Result<(), NoRoom> {
     let txn = txn(vec![operation]);
     let _claim = reserve.admit(machine.state(), &txn)?;
     done(machine, txn);
@@ -35,7 +35,7 @@ fn object(workspace: &str, number: usize) -> Operation {
 }
 
 /// Creates objects until one is refused. Returns their number, and the path in the refusal.
-fn flood(machine: &mut Machine, reserve: &Reserve, workspace: &str) -> (usize, String) {
+fn flood(machine: &mut Machine, reserve: &MemoryReserve, workspace: &str) -> (usize, String) {
     let refused = |number| Some((number, write(machine, reserve, object(workspace, number)).err()?.path?));
     (0..200).find_map(refused).unwrap()
 }
@@ -46,7 +46,7 @@ fn a_tenant_gets_a_quarter_and_its_child_a_sixteenth() {
         [("b", 40, "root:b"), ("x", 10, "root:a:x"), ("h", 40, "root:homes:h"), ("root", 40, "root")]
     {
         let mut machine = tenants();
-        let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
+        let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
         assert_eq!(flood(&mut machine, &reserve, workspace), (objects, path.to_owned()));
     }
 }
@@ -57,14 +57,14 @@ fn a_home_in_a_recreated_parent_is_a_tenant() {
     for (name, parent) in [("homes-2", "root"), ("g", "homes-2")] {
         done(&mut machine, txn(vec![create(name, parent, name)]));
     }
-    let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
     assert_eq!(flood(&mut machine, &reserve, "g"), (40, "root:homes-2:g".to_owned()));
 }
 
 #[test]
 fn floods_leave_room_for_the_quiet_and_a_deletion_gives_room_back() {
     let mut machine = tenants();
-    let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
     assert_eq!(flood(&mut machine, &reserve, "b").0, 40);
     write(&mut machine, &reserve, Operation::Delete(configmap("b", "c0"))).unwrap();
     write(&mut machine, &reserve, object("b", 0)).unwrap();
@@ -77,7 +77,7 @@ fn floods_leave_room_for_the_quiet_and_a_deletion_gives_room_back() {
 #[test]
 fn writes_in_flight_and_labels_count() {
     let mut machine = tenants();
-    let reserve = Reserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
     let admit = |number| reserve.admit(machine.state(), &txn(vec![object("x", number)])).ok();
     let claims: Vec<_> = (0..50).filter_map(admit).collect();
     assert_eq!(claims.len(), 10);
@@ -97,7 +97,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
     let (old, ending) = (configmap("b", "old"), configmap("b", "ending"));
     let ends = |bytes| Operation::Put(ending.clone(), draft_with(&"x".repeat(bytes), true));
     done(&mut machine, txn(vec![put(&old, "xx"), ends(4_000)]));
-    let reserve = Reserve::new(machine.state(), Holder::Local, 0);
+    let reserve = MemoryReserve::new(machine.state(), Holder::Local, 0);
     let copy = key("published/clusterroles", "system:published:us", "c", "role");
     for (operation, passes) in [
         (put(&configmap("b", "new"), ""), false),
@@ -122,7 +122,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
 #[test]
 fn another_regions_reserve_limits_workspaces_and_no_objects() {
     let mut machine = tenants();
-    let reserve = Reserve::new(machine.state(), Holder::Region("us".to_owned()), 100_000);
+    let reserve = MemoryReserve::new(machine.state(), Holder::Region("us".to_owned()), 100_000);
     for number in 0..20 {
         write(&mut machine, &reserve, object("b", number)).unwrap();
     }
