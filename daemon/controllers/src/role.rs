@@ -14,7 +14,6 @@ use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::items;
 use hanse_store::budget::{Demand, Limits};
-use hanse_store::growth::shortage;
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object};
@@ -99,7 +98,16 @@ fn default_roles(settings: &Settings) -> Vec<Value> {
 }
 
 /// The next step for the roles of a logical cluster. Parses only those that take part in an aggregation.
-pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task: &Task, now: Now) -> Step {
+///
+/// A group that `is_short` of disk space or memory may refuse additions, so revocations go alone then.
+pub(crate) fn step(
+    state: &State,
+    cluster: &ClusterId,
+    settings: &Settings,
+    is_short: bool,
+    task: &Task,
+    now: Now,
+) -> Step {
     let scope = Scope { resource: CLUSTER_ROLES.to_owned(), cluster: Some(cluster.clone()), namespace: None };
     let aggregated: Vec<_> = state.list(&scope, None).filter(|(_, role)| aggregates(role)).collect();
     if aggregated.is_empty() {
@@ -123,8 +131,6 @@ pub(crate) fn step(state: &State, cluster: &ClusterId, settings: &Settings, task
     }
     let (mut batch, mut revocations) = (task.batch(), task.batch());
     let (mut total, mut waits) = (None, false);
-    // A shortage of memory may refuse the additions, so revocations go alone then.
-    let is_short = shortage::reserve(state).is_some();
     for (key, object) in aggregated {
         if batch.is_full() || revocations.is_full() {
             break;

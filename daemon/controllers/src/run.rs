@@ -37,6 +37,7 @@ impl Controllers {
         let state = if self.is_current { self.home.read_local() } else { self.home.read_linearizable().await? };
         self.is_current = true;
         let now = Now { wall_ms: self.clock.wall_ms(), monotonic: self.clock.monotonic() };
+        self.work_queue.is_short = !self.home.has_room();
         self.work_queue.observe(&state, now);
         let work = self.work_queue.plan(&state, now);
         self.controller_metrics.wait(self.work_queue.waiting());

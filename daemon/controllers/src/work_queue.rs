@@ -66,6 +66,8 @@ pub struct WorkQueue {
     signing: SigningScan,
     initial_scan: InitialScan,
     triggers: Triggers,
+    /// Whether the group is short of disk space or memory, and so may refuse a transaction that grows its state.
+    pub(crate) is_short: bool,
 }
 
 impl WorkQueue {
@@ -175,7 +177,7 @@ impl WorkQueue {
                     namespace_defaults::step(state, key, &self.triggers.settings, task, now)
                 }
                 Item::ClusterPath(id) => cluster_path::step(state, id, task, now),
-                Item::Roles(cluster) => role::step(state, cluster, &self.triggers.settings, task, now),
+                Item::Roles(cluster) => role::step(state, cluster, &self.triggers.settings, self.is_short, task, now),
                 Item::RoleRetry => {
                     self.retry_roles(state, now);
                     continue;

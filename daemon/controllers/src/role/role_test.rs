@@ -1,13 +1,25 @@
 //! Roles that are made of others.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use hanse_base::clock::SystemClock;
+use hanse_base::id::{GroupId, Revision};
+use hanse_base::net::BoxFuture;
+use hanse_runner::reconciler::Reconciler;
 use hanse_store::budget::{Limits, Measure};
 use hanse_store::format;
+use hanse_store::home::{Home, HomeError};
 use hanse_store::key::Key;
-use hanse_store::txn::Operation;
+use hanse_store::memory::MemoryHome;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::watch_hub::WatchHub;
 use serde_json::{Value, json};
 
 use super::{Aggregations, CLUSTER_ROLES};
 use crate::rig_test::{Group, cluster, key, object, workspace};
+use crate::run::Controllers;
 use crate::settings::Settings;
 use crate::work_queue::WorkQueue;
 
@@ -170,10 +182,61 @@ fn a_role_that_exceeds_a_budget_loses_rules_at_once_and_gains_them_when_there_is
     let version = group.state().tree().get(&cluster("w")).unwrap().row.version;
     let content = content.to_string().into();
     group.apply(vec![Operation::UpdateWorkspace { id: cluster("w"), version, content, deleting: false }]);
-    group.now.monotonic += std::time::Duration::from_secs(61);
+    group.now.monotonic += Duration::from_secs(61);
     group.settle();
     assert_eq!(group.get(&at("two")).unwrap()["rules"], json!(whole));
     assert_eq!(group.work_queue.waiting(), 0);
+}
+
+/// A group that refuses what grows.
+struct LowDisk(Arc<MemoryHome>);
+
+impl Home for LowDisk {
+    fn group(&self) -> &GroupId {
+        self.0.group()
+    }
+
+    fn read_local(&self) -> Arc<State> {
+        self.0.read_local()
+    }
+
+    fn read_linearizable(&self) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+        self.0.read_linearizable()
+    }
+
+    fn read_from(&self, revision: Revision, timeout: Duration) -> BoxFuture<'_, Result<Arc<State>, HomeError>> {
+        self.0.read_from(revision, timeout)
+    }
+
+    fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
+        if txn.grows(&self.read_local()) {
+            let full = HomeError::StorageFull { group: self.group().clone(), why: "a low disk".to_owned() };
+            return Box::pin(std::future::ready(Err(full)));
+        }
+        self.0.submit(txn)
+    }
+
+    fn has_room(&self) -> bool {
+        false
+    }
+
+    fn hub(&self) -> &Arc<WatchHub> {
+        self.0.hub()
+    }
+}
+
+#[tokio::test]
+async fn a_low_disk_holds_back_no_revocation() {
+    let group = Group::new();
+    let home = Arc::new(LowDisk(Arc::clone(&group.home)));
+    let mut controllers = Controllers::new(home, Arc::new(SystemClock::default()), Settings::default());
+    assert!(controllers.reconcile().await.is_ok());
+    let (kept, mut made) = (rule("get", "a"), made_of("made", &["a"]));
+    made["rules"] = json!([kept, rule("get", "revoked")]);
+    group.put(&role_key("made"), &made);
+    group.put(&role_key("source"), &role("source", "a", &[kept.clone(), rule("get", &"x".repeat(10_000))]));
+    assert!(controllers.reconcile().await.is_ok());
+    assert_eq!(rules(&group, "made"), json!([kept]));
 }
 
 #[test]
