@@ -59,6 +59,7 @@ impl Controllers {
             let submitted = match outcome {
                 Ok(outcome) => SubmitResult::Outcome(outcome),
                 Err(HomeError::TooLarge { .. }) => SubmitResult::TooLarge,
+                Err(HomeError::StorageFull { .. }) => SubmitResult::NoRoom,
                 Err(error) => {
                     result = Err(error);
                     SubmitResult::None

@@ -47,6 +47,8 @@ pub enum SubmitResult {
     Outcome(Outcome),
     /// The transaction exceeds the group's size limit.
     TooLarge,
+    /// The group has no disk space or memory for it. Only this item waits, because others may make room.
+    NoRoom,
     /// The outcome is unknown: the transaction may still be applied.
     None,
 }
@@ -241,6 +243,10 @@ impl WorkQueue {
                 task.restart();
                 REFUSAL_PAUSE_MIN.saturating_mul(1 << task.refusals.min(16)).min(REFUSAL_PAUSE_MAX)
             }
+            SubmitResult::NoRoom => {
+                task.restart();
+                NO_ROOM_PAUSE
+            }
             SubmitResult::None => {
                 task.restart();
                 Duration::ZERO
@@ -409,6 +415,8 @@ const REST_MAX: Duration = Duration::from_secs(60);
 const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Maximum back-off after a refused transaction.
 const REFUSAL_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pause after [`SubmitResult::NoRoom`]. It does not grow, because the item's next transaction may be a revocation.
+const NO_ROOM_PAUSE: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod work_queue_test;

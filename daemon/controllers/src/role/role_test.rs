@@ -237,6 +237,7 @@ async fn a_low_disk_holds_back_no_revocation() {
     group.put(&role_key("source"), &role("source", "a", &[kept.clone(), rule("get", &"x".repeat(10_000))]));
     assert!(controllers.reconcile().await.is_ok());
     assert_eq!(rules(&group, "made"), json!([kept]));
+    assert!(controllers.reconcile().await.is_ok(), "the refused addition must not pause the other items");
 }
 
 #[test]
