@@ -29,7 +29,7 @@ use crate::txn::{Operation, Precondition, Refusal, Txn};
 
 /// The id of the parent of all home workspaces. After its deletion, its successors are `homes-2`, `homes-3` and so on.
 pub const HOMES: &str = "homes";
-/// A subtree that exceeds a budget by this part of it did not get there by its own writes: the budget is newer.
+/// A subtree that exceeds a budget by this part of it counts as older than the budget: checked writes stop before.
 const OVERDRAWN_SHARE: u64 = 16;
 
 /// The budget that a transaction would exceed.

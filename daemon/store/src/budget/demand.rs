@@ -25,7 +25,7 @@ pub struct Demand {
     /// The levels of workspaces that arrive below it.
     pub levels: u64,
     /// Whether it only enlarges objects within their size class. Such a write passes a budget that is far exceeded
-    /// already, so stored data stays changeable under a new budget, and can at most double.
+    /// already, so stored data stays changeable under a new budget. An object can thus double, or reach 4 KiB.
     pub is_edit: bool,
     /// For a move: the moved workspace. Its present ancestors count it already.
     pub moved: Option<ClusterId>,
