@@ -77,6 +77,8 @@ pub(crate) struct Gate {
     late: Mutex<Option<Arc<State>>>,
     /// The error that a submission returns.
     pub(crate) failure: Mutex<Option<HomeError>>,
+    /// Whether a submission fails if it adds a single byte to a workspace's use.
+    pub(crate) lacks_memory: AtomicBool,
     pub(crate) reads_fail: AtomicBool,
     /// Whether a linearizable read ends the lag of the local replica.
     pub(crate) catches_up: AtomicBool,
@@ -114,6 +116,10 @@ impl Home for Gate {
     }
 
     fn submit(&self, txn: Txn) -> BoxFuture<'_, Result<Outcome, HomeError>> {
+        if self.lacks_memory.load(Ordering::Relaxed) && !self.read_local().demands(&txn.operations).is_empty() {
+            let error = HomeError::StorageFull { group: self.group().clone(), why: "no memory is left".into() };
+            return Box::pin(std::future::ready(Err(error)));
+        }
         let applies =
             |error: &HomeError| !matches!(error, HomeError::StorageFull { .. }) || txn.grows(&self.read_local());
         let failure = self.failure.lock().unwrap().clone().filter(applies);
@@ -335,6 +341,7 @@ fn one(
         home: Arc::clone(&home),
         late: Mutex::default(),
         failure: Mutex::default(),
+        lacks_memory: AtomicBool::new(false),
         reads_fail: AtomicBool::new(false),
         catches_up: AtomicBool::new(false),
         others_between: AtomicBool::new(false),

@@ -1,6 +1,8 @@
 //! The access that a permission claim grants, and its limits.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use super::*;
 use crate::tenants::{SHOP, WORKSPACES, named};
@@ -137,6 +139,28 @@ async fn labels_follow_a_changed_selector() {
         us.reconcile().await;
         assert_eq!(us.listed(&format!("{every}/api/v1/secrets")).await, names);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_memory_labels_are_withdrawn_at_once_and_added_later() {
+    let all = bound(&json!([claim("secrets", "*")])).await;
+    let (us, secrets) = (&all[1], format!("{}/api/v1/secrets", all[1].virtual_workspace("boats").await.0));
+    for name in ["one", "two"] {
+        let secret = json!({"metadata": {"name": name, "labels": {"is": name}}});
+        us.post(&format!("{GLOBEX}/api/v1/namespaces/default/secrets"), &secret).await.expect(201);
+    }
+    let mut decision = decided("secrets", "*", "Accepted");
+    for (selected, lacks_memory, names) in [("one", false, "one"), ("two", true, "")] {
+        decision["selector"] = json!({"matchLabels": {"is": selected}});
+        us.decide(&json!([decision])).await;
+        us.gate.lacks_memory.store(lacks_memory, Relaxed);
+        us.reconcile().await;
+        assert_eq!(us.listed(&secrets).await, names);
+    }
+    us.gate.lacks_memory.store(false, Relaxed);
+    tokio::time::advance(Duration::from_secs(2)).await;
+    us.reconcile().await;
+    assert_eq!(us.listed(&secrets).await, "two");
 }
 
 #[tokio::test(start_paused = true)]
