@@ -1,12 +1,13 @@
 //! Bound CRDs that exceed a budget, or that a region has no room for.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use hanse_store::home::{Home, HomeError};
 
 use super::*;
 use crate::relocation::{drive, offer};
-use crate::tenants::WORKSPACES;
+use crate::tenants::{WORKSPACES, named};
 
 /// Sets the budget of bytes of `root:acme`.
 async fn limit(all: &[Region], bytes: &str) {
@@ -106,6 +107,24 @@ async fn a_region_without_room_keeps_the_old_schema_and_says_why() {
     later(&all).await;
     assert_eq!(says(&all[0].get(&export).await.expect(200), "SchemasValid"), "True");
     assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fence_that_finds_no_room_holds_up_no_other_work() {
+    let all = bound(&json!([claim("secrets", "*")])).await;
+    let (us, secrets) = (&all[1], format!("{}/api/v1/secrets", all[1].virtual_workspace("boats").await.0));
+    us.decide(&json!([decided("secrets", "*", "Accepted")])).await;
+    us.post(&format!("{GLOBEX}/api/v1/namespaces/default/secrets"), &named("key")).await.expect(201);
+    rest(&all).await;
+    assert_eq!(field(&us.get_by("alice", &secrets).await.expect(200), "name"), ["key"]);
+    all[0].define(ACME, &schema("b", "Boat")).await;
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    settle(&all).await;
+    us.decide(&json!([])).await;
+    us.gate.lacks_memory.store(true, Relaxed);
+    us.reconcile().await;
+    assert!(us.home.read_local().resources().any(|resource| resource == "records/refused-definition"));
+    assert!(field(&us.get_by("alice", &secrets).await.expect(200), "name").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
