@@ -145,6 +145,26 @@ async fn objects_wait_for_a_successor_whose_definition_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn objects_wait_for_a_successor_while_their_own_definition_is_refused() {
+    let all = bound(&Value::Null).await;
+    let (us, old) = (&all[1], format!("{GLOBEX}{BINDINGS}/boats"));
+    all[0].define(ACME, &large("b", "Boat", 20_000)).await;
+    all[0].post(&format!("{ACME}{EXPORTS}"), &sibling("next", &["b.boats"])).await.expect(201);
+    rest(&all).await;
+    us.bind("next").await;
+    all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await.expect(200);
+    settle(&all).await;
+    limit(&all, "100").await;
+    us.delete(&old).await.expect(200);
+    rest(&all).await;
+    assert_eq!(says(&us.binding("boats").await, "BindingResourceDeleteSuccess"), "WaitingForSuccessor");
+    limit(&all, "1Gi").await;
+    later(&all).await;
+    us.get(&old).await.failure(404);
+    us.get(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_consumer_moves_with_a_definition_that_exceeds_the_budget() {
     let all = bound(&Value::Null).await;
     all[0].delete(&format!("{ACME}{EXPORTS}/boats")).await.expect(200);
