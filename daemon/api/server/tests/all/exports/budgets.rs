@@ -174,3 +174,24 @@ async fn a_consumer_moves_with_a_definition_that_exceeds_the_budget() {
     assert_eq!(drive(&all, async || rest(&all).await).await, None);
     all[0].get(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_workspace_without_room_gets_no_default_binding_that_its_type_gains() {
+    let all = offered(&Value::Null).await;
+    let (us, types) = (&all[1], format!("{GLOBEX}/apis/tenancy.kcp.io/v1alpha1/workspacetypes"));
+    let base = json!({"with": [{"path": "root", "name": "universal"}]});
+    let spec = json!({"extend": base, "defaultAPIBindingLifecycle": "Maintain"});
+    us.post(&types, &json!({"metadata": {"name": "port"}, "spec": spec})).await.expect(201);
+    for name in ["full", "roomy"] {
+        let workspace = json!({"metadata": {"name": name}, "spec": {"type": {"name": "port"}}});
+        us.by("bob", &format!("POST {GLOBEX}{WORKSPACES}"), &workspace).await.expect(201);
+    }
+    let budget = json!({"metadata": {"annotations": {"budget.hanse.dev/bytes": "100"}}});
+    us.merge(&format!("{GLOBEX}{WORKSPACES}/full"), &budget).await.expect(200);
+    rest(&all).await;
+    let gains = json!({"spec": {"defaultAPIBindings": [{"path": "root:acme", "export": "boats"}]}});
+    us.merge(&format!("{types}/port"), &gains).await.expect(200);
+    rest(&all).await;
+    us.get(&format!("{GLOBEX}:roomy{BOATS}")).await.expect(200);
+    us.get(&format!("{GLOBEX}:full{BOATS}")).await.failure(404);
+}
