@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, SCHEMAS};
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SCHEMAS};
 use hanse_api_publication::mirror::PublicationMirror;
 use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
@@ -111,4 +111,22 @@ async fn a_full_copy_takes_revocations_and_completes_itself_when_there_is_room()
     assert_eq!(left_out(), 0);
     eu.link.cut.store(true, Relaxed);
     us.get_by("alice", &boats).await.failure(403);
+}
+
+#[tokio::test(start_paused = true)]
+async fn beyond_the_most_markers_one_stands_for_all_workspaces() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0].home, &all[1].home);
+    publish(&all).await;
+    let id = all[0].id(ACME).await;
+    let [acme, root, place] = [id.as_str(), "root", "system:published:eu"].map(|id| ClusterId::new(id).unwrap());
+    for first in (0..10_000).step_by(2_000) {
+        fair_copies::put(us, &place, "published/left-out", first..first + 2_000, &json!({"metadata": {}}));
+    }
+    assert!(copy::is_whole(&us.read_local(), &root));
+    fair_copies::put(eu, &acme, CLUSTER_ROLES, ["new"], &role("new", "get", "tenancy.kcp.io", "workspaces"));
+    fair_copies::put(eu, &acme, CLUSTER_ROLE_BINDINGS, ["new"], &crate::tenants::binding("joe", "new"));
+    follow(&all, 0).await;
+    assert_eq!(copy::left_out(&us.read_local(), eu.group()), 10_001);
+    assert!(!copy::is_whole(&us.read_local(), &root));
 }
