@@ -90,3 +90,19 @@ async fn a_user_gets_a_third_of_the_watches_and_can_still_send_requests() {
     drop(held);
     region.open_as(&line, "alice").await;
 }
+
+#[tokio::test]
+async fn a_watch_gives_back_the_memory_of_its_initial_events() {
+    let region = small_region().await;
+    // The references to these take a little more than an idle watch.
+    for number in 0..130 {
+        region.map(&format!("m{number}"), &json!({})).await;
+    }
+    let idle = format!("GET {MAPS}?watch=1&resourceVersion={}", region.home_revision());
+    let most = unread(&region, &idle).await.len();
+    let mut watch = region.open_as(&format!("GET {MAPS}?watch=1"), "alice").await;
+    assert!(unread(&region, &idle).await.len() < most - 1);
+    region.map("later", &json!({})).await;
+    assert_eq!(watch.shown(131).await[130], "ADDED later");
+    assert_eq!(unread(&region, &idle).await.len(), most - 1);
+}
