@@ -106,3 +106,14 @@ async fn a_watch_gives_back_the_memory_of_its_initial_events() {
     assert_eq!(watch.shown(131).await[130], "ADDED later");
     assert_eq!(unread(&region, &idle).await.len(), most - 1);
 }
+
+#[tokio::test]
+async fn a_deletecollection_without_memory_for_its_response_deletes_nothing() {
+    let region = small_region().await;
+    for number in 0..8 {
+        region.post(MAPS, &large(&format!("m{number}"))).await.expect(201);
+    }
+    let before = region.home_revision();
+    let refusal = region.send(&format!("DELETE {MAPS}"), &[ALICE, ("accept", "application/yaml")], "").await;
+    assert_eq!((refusal.status, region.home_revision()), (413, before));
+}
