@@ -97,6 +97,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
     let (old, ending) = (configmap("b", "old"), configmap("b", "ending"));
     let ends = |bytes| Operation::Put(ending.clone(), draft_with(&"x".repeat(bytes), true));
     done(&mut machine, txn(vec![put(&old, "xx"), ends(4_000)]));
+    done(&mut machine, txn(vec![update("y", 1, &"x".repeat(3_900), false)]));
     let reserve = MemoryReserve::new(machine.state(), Holder::Local, 0);
     let copy = key("published/clusterroles", "system:published:us", "c", "role");
     for (operation, passes) in [
@@ -111,6 +112,10 @@ fn without_a_reserve_only_what_makes_room_passes() {
         (update("b", 1, "a budget", false), true),
         (update("b", 1, &"x".repeat(2_000), false), false),
         (update("b", 1, "new", true), true),
+        // Only its deletion takes a workspace beyond the end of its size class, and only a little.
+        (update("y", 2, &"x".repeat(4_400), false), false),
+        (update("y", 2, &"x".repeat(4_400), true), true),
+        (update("y", 2, &"x".repeat(6_000), true), false),
         (put(&copy, "a revocation"), true),
         (put(&copy, &"x".repeat(DATA_BYTES)), false),
         (Operation::Stage(Stage { id: id("c"), position: 0, objects: Vec::new() }), false),
