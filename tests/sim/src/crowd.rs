@@ -60,17 +60,29 @@ impl Crowd {
                 world.client(moves::Client { permit, regions: world.plan.regions.len() }.run());
             }
         }
-        if world.plan.budgets {
-            let (mut dice, regions) =
-                (Dice::new(world.plan.seed).fork("clients with budgets"), world.plan.regions.len());
-            for client in 0..regions * BUDGET_CLIENTS {
-                let (region, verbs) = (client % regions, Arc::clone(&crowd.verbs));
-                let permit =
-                    Seat::new(world, region, number + 1 + regions + client, dice.fork("client"), stop.subscribe());
-                world.client(budgets::Client { permit, region, regions, verbs }.run());
-            }
-        }
+        crowd.fill_budgets(world, stop, number);
         crowd
+    }
+
+    /// Starts only the clients that can run beside a scenario's own.
+    #[must_use]
+    pub fn beside_scenario(world: &World, stop: &watch::Sender<bool>) -> Self {
+        let crowd = Self::default();
+        crowd.fill_budgets(world, stop, 0);
+        crowd
+    }
+
+    /// Starts the clients that write against budgets, if the plan has any. Their numbers are above `number`.
+    fn fill_budgets(&self, world: &World, stop: &watch::Sender<bool>, number: usize) {
+        if !world.plan.budgets {
+            return;
+        }
+        let (mut dice, regions) = (Dice::new(world.plan.seed).fork("clients with budgets"), world.plan.regions.len());
+        for client in 0..regions * BUDGET_CLIENTS {
+            let (region, verbs) = (client % regions, Arc::clone(&self.verbs));
+            let permit = Seat::new(world, region, number + 1 + regions + client, dice.fork("client"), stop.subscribe());
+            world.client(budgets::Client { permit, region, regions, verbs }.run());
+        }
     }
 
     /// The count of each outcome of the writes against budgets.

@@ -39,7 +39,8 @@
 //! workspaces are restored under their own ids. With a standby, the scenario is then [`handover`]: late steps, and a
 //! takeover of the source or the target.
 //!
-//! With `--budgets`, and in some of the seeds from 13 on, further clients fill the small budgets of subtrees.
+//! With `--budgets`, and in some of the seeds from 13 on, further clients fill the small budgets of subtrees. Only
+//! the flag adds them to the scenarios of tenants and of a standby.
 //!
 //! Reading order: [`run`], [`plan`], [`world`], [`machine`], [`process`]; then [`wire`], [`disk`], [`clock`], [`dice`];
 //! [`fault`], [`chaos`], [`client`], [`tenants`], [`sites`], [`takeover`], [`handover`]; [`observer`], [`invariants`].

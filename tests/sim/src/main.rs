@@ -83,7 +83,7 @@ struct RunArguments {
     /// Whether workspaces move between regions, and are restored under their own ids; from 13 on, the seed decides when not given
     #[arg(long)]
     moves: Option<bool>,
-    /// Whether further clients write against small budgets, unless the seed runs tenants or a standby; from 13 on, the seed decides when not given
+    /// Whether further clients write against small budgets; when not given, seeds from 13 on decide, unless they run tenants or a standby
     #[arg(long)]
     budgets: Option<bool>,
     /// Let the first region stand at several sites; overrides --regions and --tenants

@@ -131,7 +131,7 @@ impl Plan {
             None => plan,
         };
         plan.moves &= plan.regions.len() > 1;
-        plan.budgets &= !plan.tenants && plan.standby().is_none();
+        plan.budgets &= shape.budgets == Some(true) || (!plan.tenants && plan.standby().is_none());
         if plan.moves || plan.budgets {
             // An older format has neither.
             plan.older_per_million = 0;
@@ -167,7 +167,7 @@ pub struct Shape {
     pub tenants: Option<bool>,
     /// Whether workspaces move between regions; drawn when it is left open.
     pub moves: Option<bool>,
-    /// Whether clients write against budgets; drawn when it is left open. Not beside tenants or a standby.
+    /// Whether clients write against budgets; drawn when it is left open, but then not beside tenants or a standby.
     pub budgets: Option<bool>,
     /// The sites of the first region; one when it is left open. A layout overrides `regions` and `tenants`.
     pub layout: Option<Layout>,

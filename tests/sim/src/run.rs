@@ -61,7 +61,7 @@ pub fn run(seed: u64, shape: &Shape, lines_max: usize) -> anyhow::Result<Report>
     let began = Instant::now();
     let mut simulation = Simulation::new(seed, shape, lines_max)?;
     let (broken, mut verbs) = if simulation.world.plan.tenants {
-        tenants::run(&mut simulation.world, &mut simulation.chaos)?
+        tenants::run(&mut simulation.world, &mut simulation.chaos, &simulation.stop)?
     } else if let Some(standby) = simulation.world.plan.standby() {
         let scenario = if simulation.world.plan.moves { handover::run } else { takeover::run };
         scenario(&mut simulation.world, standby)?
@@ -115,7 +115,11 @@ impl Simulation {
         let world = World::new(plan, lines_max)?;
         let stop = watch::Sender::new(false);
         let has_own_clients = world.plan.tenants || world.plan.standby().is_some();
-        let crowd = if has_own_clients { Crowd::default() } else { Crowd::start(&world, &stop, &mut dice) };
+        let crowd = if has_own_clients {
+            Crowd::beside_scenario(&world, &stop)
+        } else {
+            Crowd::start(&world, &stop, &mut dice)
+        };
         Ok(Self { world, chaos, stop, crowd })
     }
 

@@ -74,7 +74,7 @@ struct Run<'a> {
     is_quiet: bool,
 }
 
-/// Runs the scenario in a world without other clients. Returns the violated invariant, if any, and what has happened.
+/// Runs the scenario with its own clients. Returns the violated invariant, if any, and what has happened.
 ///
 /// # Errors
 /// A machine cannot be started, or the standby's disk cannot be read.

@@ -59,20 +59,24 @@ impl Shared {
     }
 }
 
-/// Runs the tenant scenario in a world without other clients. Returns the violated invariant, if any, and the action
-/// counts.
+/// Runs the tenant scenario, and sets `stop` after its last calm period. Returns the violated invariant, if any, and the
+/// action counts.
 ///
 /// # Errors
 /// A machine cannot be started or restored.
-pub fn run(world: &mut World, chaos: &mut Chaos) -> anyhow::Result<(Option<Broken>, Counts)> {
-    let (mut dice, stop) = (Dice::new(world.plan.seed).fork("life of tenants"), watch::Sender::new(false));
+pub fn run(
+    world: &mut World,
+    chaos: &mut Chaos,
+    stop: &watch::Sender<bool>,
+) -> anyhow::Result<(Option<Broken>, Counts)> {
+    let mut dice = Dice::new(world.plan.seed).fork("life of tenants");
     let permit = |region| Seat::new(world, region, region, dice.fork("client"), stop.subscribe());
     let (concurrency, shared) = ((0..world.plan.regions.len()).map(permit).collect(), Shared::default());
     let mut actor = Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone());
     actor.moves = world.plan.moves.then(|| Dice::new(world.plan.seed).fork("tenants that move"));
     world.client(actor.run());
     let mut run = Run { world, chaos, shared, dice };
-    let broken = run.all(&stop)?;
+    let broken = run.all(stop)?;
     Ok((broken, std::mem::take(&mut run.shared.notes().counts)))
 }
 
