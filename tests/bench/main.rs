@@ -13,6 +13,7 @@ mod failover;
 mod growth;
 mod mounts;
 mod noisy;
+mod scale;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -54,6 +55,12 @@ fn main() -> Result<()> {
     }
     if wants("growth") {
         runtime.block_on(growth::growth())?;
+    }
+    if wants("one-region") {
+        runtime.block_on(scale::one_region())?;
+    }
+    if wants("ten-regions") {
+        runtime.block_on(scale::ten_regions())?;
     }
     if wants("failover") { runtime.block_on(failover::failover()) } else { Ok(()) }
 }

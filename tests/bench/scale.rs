@@ -1,0 +1,186 @@
+//! Measures large trees: one daemon that holds all workspaces, and ten regions that share them. `HANSE_BENCH_WORKSPACES`
+//! is their number.
+
+use std::fs;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use futures_util::future::try_join_all;
+use hanse_tests::binary::binary;
+use hanse_tests::client::Client;
+use hanse_tests::federation::Federation;
+use serde_json::json;
+
+use crate::{micros, ratio};
+
+const WORKSPACES: usize = 100_000;
+const REGIONS: usize = 10;
+/// The workspaces of a region are the children of so many tenants.
+const TENANTS: usize = 100;
+/// Creations in flight, in all regions together.
+const LANES: usize = 80;
+const PROBES: usize = 50;
+const RESTARTS: usize = 3;
+const PATIENCE: Duration = Duration::from_secs(1_800);
+
+/// One daemon: the cost of creating, its memory, and the times to stop and to start.
+pub(crate) async fn one_region() -> Result<()> {
+    let (count, daemon) = (count()?, "local-1");
+    let mut federation = Federation::up("local", 1)?;
+    federation.stop()?;
+    federation.start(daemon)?;
+    federation.ready(daemon).await?;
+    let client = federation.client(daemon)?;
+    fill(&client, "local", count, LANES).await?;
+    println!(
+        "{count} workspaces: {:.0?} of CPU, {} MiB resident",
+        federation.cpu(daemon)?,
+        federation.resident(daemon)? >> 20
+    );
+    drop(client);
+    // Only the first stop can find a log that is long enough for a snapshot.
+    for _ in 0..RESTARTS {
+        let begin = Instant::now();
+        federation.terminate(daemon)?;
+        let stop = begin.elapsed();
+        federation.start(daemon)?;
+        federation.ready(daemon).await?;
+        let start = begin.elapsed().saturating_sub(stop);
+        println!("stop {stop:.2?}, start {start:.2?}, then {} MiB resident", federation.resident(daemon)? >> 20);
+    }
+    Ok(())
+}
+
+/// Ten regions of one daemon: their memory, the time until all know a new workspace, and the time for one more to join.
+pub(crate) async fn ten_regions() -> Result<()> {
+    let count = count()?;
+    let regions: Vec<String> = (0..REGIONS).map(|number| format!("r{number}")).collect();
+    let mut federation = Federation::up(&regions.join(","), 1)?;
+    let daemons: Vec<String> = regions.iter().map(|region| format!("{region}-1")).collect();
+    let clients = daemons.iter().map(|daemon| federation.client(daemon)).collect::<Result<Vec<_>>>()?;
+    let begin = Instant::now();
+    let fills =
+        clients.iter().zip(&regions).map(|(client, region)| fill(client, region, count / REGIONS, LANES / REGIONS));
+    try_join_all(fills).await?;
+    try_join_all(clients.iter().map(|client| caught_up(client, REGIONS - 1))).await?;
+    let mut resident = daemons.iter().map(|daemon| federation.resident(daemon)).collect::<Result<Vec<_>>>()?;
+    resident.sort_unstable();
+    println!(
+        "{count} workspaces in {REGIONS} regions: {:.0?}, {:.0?} of CPU in one daemon, {} to {} MiB resident",
+        begin.elapsed(),
+        federation.cpu(&daemons[1])?,
+        resident[0] >> 20,
+        resident[REGIONS - 1] >> 20,
+    );
+    let times = propagation(&clients).await?;
+    println!(
+        "from a creation to its event in all regions: median {:.1?}, worst {:.1?}",
+        times[PROBES / 2],
+        times[PROBES - 1]
+    );
+    join(&mut federation, &daemons[0]).await
+}
+
+fn count() -> Result<usize> {
+    std::env::var("HANSE_BENCH_WORKSPACES")
+        .map_or(Ok(WORKSPACES), |count| count.parse().context("a number of workspaces"))
+}
+
+fn children_of(parent: &str) -> String {
+    format!("/clusters/{parent}/apis/tenancy.kcp.io/v1alpha1/workspaces")
+}
+
+async fn create(client: &Client, parent: &str, name: &str, region: &str) -> Result<()> {
+    let location = json!({"selector": {"matchLabels": {"region": region}}});
+    let workspace = json!({"metadata": {"name": name}, "spec": {"location": location}});
+    client.post(&children_of(parent), &workspace).await?.ok().map(drop)
+}
+
+/// Creates `count` workspaces in a region: its tenants, and their children.
+async fn fill(client: &Client, region: &str, count: usize, lanes: usize) -> Result<()> {
+    for tenant in 0..TENANTS {
+        create(client, "root", &format!("{region}-t{tenant}"), region).await?;
+    }
+    try_join_all((0..lanes).map(async |lane| {
+        for number in (TENANTS + lane..count).step_by(lanes) {
+            let parent = format!("root:{region}-t{}", number % TENANTS);
+            client.post(&children_of(&parent), &json!({"metadata": {"name": format!("w{number}")}})).await?.ok()?;
+        }
+        anyhow::Ok(())
+    }))
+    .await
+    .map(drop)
+}
+
+/// Waits until a daemon has the rows and the publications of so many other regions.
+async fn caught_up(client: &Client, others: usize) -> Result<()> {
+    let begin = Instant::now();
+    loop {
+        let text = String::from_utf8(client.get("/metrics").await?.body.to_vec())?;
+        let all = |metric: &str, is_zero: bool| {
+            let series = text.lines().filter(|line| line.starts_with(metric));
+            series.filter(|line| line.ends_with(" 0") == is_zero).count() == others
+        };
+        if all("hanse_tree_behind_changes{", true)
+            && all("hanse_publications_confirmed_timestamp_seconds{", false)
+            && all("hanse_publications_lag_seconds{", true)
+            && all("hanse_publications_left_out_objects{", true)
+        {
+            return Ok(());
+        }
+        ensure!(begin.elapsed() < PATIENCE, "a daemon does not catch up:\n{text}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// The sorted times from sending a creation until watches in all regions have its event.
+async fn propagation(clients: &[Client]) -> Result<Vec<Duration>> {
+    create(&clients[0], "root", "probes", "r0").await?;
+    try_join_all(clients.iter().map(|client| caught_up(client, REGIONS - 1))).await?;
+    let path = format!("{}?watch=1", children_of("root:probes"));
+    let mut watches = try_join_all(clients.iter().map(|client| client.watch(&path))).await?;
+    let mut times = Vec::new();
+    for number in 0..PROBES {
+        let (name, begin) = (format!("p{number}"), Instant::now());
+        create(&clients[number % REGIONS], "root:probes", &name, &format!("r{}", number % REGIONS)).await?;
+        for watch in &mut watches {
+            while watch.next_within(PATIENCE).await?.context("a watch has ended")?["object"]["metadata"]["name"] != name
+            {
+            }
+        }
+        times.push(begin.elapsed());
+    }
+    times.sort_unstable();
+    Ok(times)
+}
+
+/// Lets a new region join. It has no workspace, so its memory is the cost of the others'.
+async fn join(federation: &mut Federation, member: &str) -> Result<()> {
+    let config: toml::Table = fs::read_to_string(federation.path().join(member).join("hansed.toml"))?.parse()?;
+    let id = config.get("federation").and_then(toml::Value::as_str).context("the id of the federation")?;
+    let run = |program: &str, line: &str| {
+        let output = Command::new(binary(program)?).current_dir(federation.path()).args(line.split(' ')).output()?;
+        ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+    };
+    run("hansed", &format!("authority --root-dir pki --federation {id} --region new --out new.pem"))?;
+    let token = run("hanse", &format!("--socket {member}/admin.sock token create --new-region new"))?;
+    let addresses =
+        format!("--api-listen {} --peers-listen {}", federation.spare_address()?, federation.spare_address()?);
+    let begin = Instant::now();
+    run("hansed", &format!("join --token {token} --authority new.pem --name new-1 --data-dir new-1 {addresses}"))?;
+    federation.start("new-1")?;
+    federation.ready("new-1").await?;
+    caught_up(&federation.client("new-1")?, REGIONS).await?;
+    let (time, resident) = (begin.elapsed(), federation.resident("new-1")?);
+    let known = |daemon| federation.status(daemon)?["tree"]["workspaces"].as_u64().context("the size of the tree");
+    let count = known(member)?;
+    ensure!(known("new-1")? == count, "the new region lacks workspaces");
+    println!(
+        "a new region has the tree and all copies after {time:.1?}: {:.0} us and {:.0} resident bytes for a workspace",
+        ratio(micros(time), usize::try_from(count)?),
+        ratio(resident, usize::try_from(count)?),
+    );
+    Ok(())
+}
