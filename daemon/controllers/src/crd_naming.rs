@@ -11,7 +11,7 @@ use hanse_schema::crd::status;
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
-use hanse_store::index::{Index, Newest};
+use hanse_store::index::{NewestIndex, ScopeIndex};
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -33,7 +33,7 @@ const WANTS: &str = "wants";
 /// The CRDs by the names that they hold or want, for logical clusters that have had a name conflict.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
-    by_cluster: BTreeMap<ClusterId, Arc<Newest<()>>>,
+    by_cluster: BTreeMap<ClusterId, Arc<NewestIndex<()>>>,
 }
 
 impl Names {
@@ -56,7 +56,7 @@ impl Names {
     /// The CRDs of the key's logical cluster and API group that have this relation to one of the names.
     fn find(&mut self, state: &State, key: &Key, relation: &str, names: &Value) -> BTreeSet<Key> {
         let cluster = key.cluster();
-        let (index, newest) = Index::of(state, &crds_beside(key), || self.by_cluster.get(&cluster).cloned(), read);
+        let (index, newest) = ScopeIndex::of(state, &crds_beside(key), || self.by_cluster.get(&cluster).cloned(), read);
         if let Some(newest) = newest {
             if self.by_cluster.len() >= INDEXES_MAX && !self.by_cluster.contains_key(&cluster) {
                 self.by_cluster.clear();

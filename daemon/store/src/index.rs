@@ -21,7 +21,7 @@ const RECENT_MAX: usize = 64;
 
 /// A value for each object of a scope, and the objects by their terms. Cheap to clone.
 #[derive(Debug)]
-pub struct Index<T> {
+pub struct ScopeIndex<T> {
     entries: OrdMap<Key, Arc<Entry<T>>>,
     postings: OrdSet<Posting>,
 }
@@ -36,19 +36,19 @@ struct Entry<T> {
     terms: Vec<Arc<str>>,
 }
 
-impl<T> Default for Index<T> {
+impl<T> Default for ScopeIndex<T> {
     fn default() -> Self {
         Self { entries: OrdMap::new(), postings: OrdSet::new() }
     }
 }
 
-impl<T> Clone for Index<T> {
+impl<T> Clone for ScopeIndex<T> {
     fn clone(&self) -> Self {
         Self { entries: self.entries.clone(), postings: self.postings.clone() }
     }
 }
 
-impl<T> Index<T> {
+impl<T> ScopeIndex<T> {
     /// The number of objects.
     pub fn count(&self) -> u64 {
         self.entries.len() as u64
@@ -111,8 +111,8 @@ impl<T> Index<T> {
 
 /// The newest known index of a scope.
 #[derive(Debug)]
-pub struct Newest<T> {
-    index: Index<T>,
+pub struct NewestIndex<T> {
+    index: ScopeIndex<T>,
     /// The last change of the scope's resource that it reflects.
     changed: Revision,
     /// The highest revision at which it is known to be exact.
@@ -122,7 +122,7 @@ pub struct Newest<T> {
     since: Revision,
 }
 
-impl<T> Newest<T> {
+impl<T> NewestIndex<T> {
     /// The changes between the index and a later state. `None` if they are compacted, or too far apart.
     fn later(&self, state: &State, scope: &Scope) -> Option<Vec<(Revision, Key)>> {
         let checked = self.checked.load(Ordering::Relaxed);
@@ -134,16 +134,16 @@ impl<T> Newest<T> {
     }
 }
 
-impl<T> Index<T> {
+impl<T> ScopeIndex<T> {
     /// The index of a scope in a state. `read` gives an object's value and terms. It must depend on nothing but its
     /// arguments, and be the same function in all calls for a scope. `newest` gives what the caller has kept for the
     /// scope. The second result replaces that.
     pub fn of(
         state: &State,
         scope: &Scope,
-        newest: impl FnOnce() -> Option<Arc<Newest<T>>>,
+        newest: impl FnOnce() -> Option<Arc<NewestIndex<T>>>,
         read: impl Fn(&Key, &Object) -> (T, Vec<String>),
-    ) -> (Self, Option<Arc<Newest<T>>>) {
+    ) -> (Self, Option<Arc<NewestIndex<T>>>) {
         let (count, now) = (state.count(scope), state.revision());
         if count == 0 {
             return (Self::default(), None);
@@ -184,7 +184,7 @@ impl<T> Index<T> {
             since = last;
         }
         recent.shrink_to_fit();
-        let newest = Newest { index: index.clone(), changed, checked: AtomicU64::new(now.0), recent, since };
+        let newest = NewestIndex { index: index.clone(), changed, checked: AtomicU64::new(now.0), recent, since };
         (index, Some(Arc::new(newest)))
     }
 }
@@ -197,7 +197,7 @@ mod tests {
     use hanse_base::id::{ClusterId, GroupId};
     use serde_json::json;
 
-    use super::{Index, Newest};
+    use super::{NewestIndex, ScopeIndex};
     use crate::history::HistoryLimits;
     use crate::home::Home;
     use crate::key::{Key, Scope};
@@ -213,11 +213,16 @@ mod tests {
 
     /// Keeps the newest index of one scope.
     #[derive(Default)]
-    struct Kept(RefCell<Option<Arc<Newest<()>>>>);
+    struct Kept(RefCell<Option<Arc<NewestIndex<()>>>>);
 
     impl Kept {
-        fn of(&self, state: &State, scope: &Scope, read: impl Fn(&Key, &Object) -> ((), Vec<String>)) -> Index<()> {
-            let (index, newest) = Index::of(state, scope, || self.0.borrow().clone(), read);
+        fn of(
+            &self,
+            state: &State,
+            scope: &Scope,
+            read: impl Fn(&Key, &Object) -> ((), Vec<String>),
+        ) -> ScopeIndex<()> {
+            let (index, newest) = ScopeIndex::of(state, scope, || self.0.borrow().clone(), read);
             if newest.is_some() {
                 *self.0.borrow_mut() = newest;
             }

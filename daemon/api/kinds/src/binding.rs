@@ -8,7 +8,7 @@ use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
 use hanse_schema::value::{items, text};
-use hanse_store::index::Index;
+use hanse_store::index::ScopeIndex;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -48,7 +48,7 @@ pub struct Binding {
 
 /// The bindings of one logical cluster in one state. Each iterator is in the order of their names.
 #[derive(Debug)]
-pub struct Bindings(pub(crate) Index<Arc<Binding>>);
+pub struct Bindings(pub(crate) ScopeIndex<Arc<Binding>>);
 
 impl Bindings {
     /// All bindings.

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use crate::binding::{Binding, Bindings, EXPORT_LABEL, crds_scope, hashed};
 use crate::crds::{CrdCache, crds_of};
-use crate::index::Indexes;
+use crate::index::ScopeIndexes;
 use crate::stored_object::parsed;
 
 /// A logical cluster whose bindings have no more terms than this needs no index of the group's bound CRDs.
@@ -26,22 +26,22 @@ const SCANNED_MAX: usize = 32;
 
 /// The indexes of all logical clusters.
 pub(crate) struct Lookups {
-    bindings: Indexes<Arc<Binding>>,
+    bindings: ScopeIndexes<Arc<Binding>>,
     /// Lets bindings of one export share their list of resources.
     resources: Cache<Arc<[String]>, Arc<[String]>>,
     /// The CRDs of a logical cluster, and the bound CRDs of the group, by their accepted names.
-    names: Indexes<()>,
+    names: ScopeIndexes<()>,
     /// The bindings and the bound CRDs of the group by their export, and a provider's exports by their schemas.
-    references: Indexes<()>,
+    references: ScopeIndexes<()>,
 }
 
 impl Default for Lookups {
     fn default() -> Self {
         Self {
-            bindings: Indexes::new(CRDS_CACHED),
+            bindings: ScopeIndexes::new(CRDS_CACHED),
             resources: Cache::new(CATALOGUES_CACHED),
-            names: Indexes::new(CATALOGUES_CACHED),
-            references: Indexes::new(CATALOGUES_CACHED),
+            names: ScopeIndexes::new(CATALOGUES_CACHED),
+            references: ScopeIndexes::new(CATALOGUES_CACHED),
         }
     }
 }

@@ -20,11 +20,11 @@ const INDEXED: [&str; 3] = [EXPORTS, POLICIES[0].0, POLICIES[1].0];
 
 /// The index of this group's publications. One for each daemon; it is built at the first request of another region.
 #[derive(Default)]
-pub struct SourceIndex(Mutex<Index>);
+pub struct SourceIndex(Mutex<PublicationIndex>);
 
 impl SourceIndex {
     /// The replica's newest state, and its index.
-    pub(crate) fn current(&self, home: &dyn Home) -> (Arc<State>, Index) {
+    pub(crate) fn current(&self, home: &dyn Home) -> (Arc<State>, PublicationIndex) {
         let mut index = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let state = home.hub().view();
         index.advance(&state);
@@ -34,7 +34,7 @@ impl SourceIndex {
 
 /// The index of one state. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct Index {
+pub(crate) struct PublicationIndex {
     revision: Revision,
     /// The number of objects of each of [`INDEXED`].
     counts: [u64; 3],
@@ -46,7 +46,7 @@ pub(crate) struct Index {
     pub(crate) referring: OrdSet<Key>,
 }
 
-impl Index {
+impl PublicationIndex {
     /// False for a schema or a conversion that no export of its logical cluster names.
     pub(crate) fn is_needed(&self, key: &Key) -> bool {
         ![SCHEMAS, CONVERSIONS].contains(&key.resource())

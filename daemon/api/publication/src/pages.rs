@@ -16,7 +16,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use crate::excerpt::{CLUSTER_ROLES, CONVERSIONS, EXPORTS, OF_PROVIDERS, PUBLISHED, SCHEMAS, excerpt, scope};
-use crate::index::{Index, schemas_of};
+use crate::index::{PublicationIndex, schemas_of};
 use crate::message::{Item, Page, Rest};
 use crate::parameters::{self, Reference};
 use crate::rank::{path, rank};
@@ -48,7 +48,7 @@ fn in_order(key: &Key) -> (bool, Key) {
 pub(crate) struct Pages<'a> {
     pub(crate) crds: &'a CrdCache,
     pub(crate) state: &'a State,
-    pub(crate) index: &'a Index,
+    pub(crate) index: &'a PublicationIndex,
     /// `None` for a follower that knows neither ranks nor [`Rest`].
     pub(crate) small_bytes: Option<u64>,
 }

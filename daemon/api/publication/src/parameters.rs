@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::excerpt::{EXPORTS, scope};
-use crate::index::Index;
+use crate::index::PublicationIndex;
 use crate::stay;
 use hanse_api_kinds::crds::{CRDS, CrdCache, ServedKind};
 use hanse_api_kinds::stored_object::parsed;
@@ -48,7 +48,7 @@ pub(super) struct Reference {
 
 impl Reference {
     /// Finds the references of all logical clusters that have an export, and are served here.
-    pub(super) fn all(crds: &CrdCache, state: &State, index: &Index) -> Vec<Self> {
+    pub(super) fn all(crds: &CrdCache, state: &State, index: &PublicationIndex) -> Vec<Self> {
         let of = |key: &Key| {
             let cluster = key.cluster();
             if state.count(&scope(EXPORTS, Some(&cluster))) == 0 || stay::is_away(state, &cluster) {

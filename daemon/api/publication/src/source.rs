@@ -12,7 +12,7 @@ use hanse_store::watch_hub::Subscription;
 use tokio::sync::watch;
 
 use crate::excerpt::{DECIDING, PUBLISHED, scope};
-use crate::index::{Index, SourceIndex};
+use crate::index::{PublicationIndex, SourceIndex};
 use crate::message::{Page, PublicationRequest, RESPONSE_BYTES_MAX, Rest};
 use crate::pages::{Backlog, Pages};
 use crate::parameters::Reference;
@@ -121,7 +121,7 @@ fn of_cluster(
     let (scopes, partial) = (DECIDING.map(|resource| scope(resource, Some(cluster))), changed.is_some());
     let all = scopes.iter().filter(|_| !partial).flat_map(|scope| state.list(scope, None)).map(|(key, _)| key);
     let keys = all.chain(changed.unwrap_or_default());
-    let pages = Pages { crds, state, index: &Index::default(), small_bytes: None };
+    let pages = Pages { crds, state, index: &PublicationIndex::default(), small_bytes: None };
     match pages.filled(keys, usize::MAX, RESPONSE_BYTES_MAX) {
         Page { more: true, .. } => Err(ApiError::TooLarge(format!("{cluster} publishes more than one answer holds"))),
         page => Ok(Page { revision, partial, ..page }),
