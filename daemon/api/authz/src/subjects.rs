@@ -3,6 +3,9 @@
 //! An index leads from a subject to the logical clusters whose ClusterRoleBindings name it, own objects and copies
 //! alike. It is built at its first use, and each later use advances it, so it costs an idle daemon nothing. It may name
 //! too many logical clusters, never too few. Only their policies decide.
+//!
+//! It is no `ScopeIndex`: that is exact, holds several times as much for each binding, and does not yield while it is
+//! built. This index covers every workspace of the federation.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -159,7 +159,9 @@ impl Pages<'_> {
             }
             let cluster = event.key.cluster();
             let then = Some(&event.object).filter(|_| event.kind != EventKind::Deleted);
-            let [before, then, now] = [event.previous.as_ref(), then, self.state.get(&event.key)].map(schemas_of);
+            let versions = [event.previous.as_ref(), then, self.state.get(&event.key)];
+            let [before, then, now] =
+                versions.map(|export| export.map(|export| schemas_of(export)).unwrap_or_default());
             for name in before.symmetric_difference(&then).chain(before.symmetric_difference(&now)) {
                 let named = [SCHEMAS, CONVERSIONS].map(|resource| Key::new(resource, &cluster, "", name));
                 keys.extend(named.iter().flatten().filter(|key| self.state.get(key).is_some()).map(in_order));

@@ -61,7 +61,7 @@ impl Reference {
             resources.extend(found.map(|found| found.kind.storage_name()));
             Some(Self { key: key.clone(), resources })
         };
-        index.referring.iter().filter_map(of).collect()
+        index.referring().filter_map(of).collect()
     }
 
     pub(super) fn scopes(&self) -> impl Iterator<Item = Scope> {
