@@ -53,6 +53,7 @@ pub mod handover;
 mod invariants;
 mod ownership;
 mod projection;
+pub mod published;
 pub mod record;
 pub mod restored;
 pub mod sites;

@@ -15,13 +15,11 @@ use crate::stored_object::{parsed, set_annotation};
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::lifecycle::STAGES;
 
-/// The storage resource name of WorkspaceTypes.
-pub const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
+pub use hanse_store::published::{AUTHENTICATIONS, WORKSPACE_TYPES};
+
 /// Annotation of a Workspace whose type is not in `root`: the id of the type's logical cluster. The type's path may
 /// later name another workspace.
 pub const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
-/// The storage resource name of WorkspaceAuthenticationConfigurations.
-pub const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
 /// Maximum number of types that one type extends, directly or indirectly. Above it: 403.
 pub const EXTENDED_MAX: usize = 64;
 /// The exports of `root` that every workspace has without a stored binding.

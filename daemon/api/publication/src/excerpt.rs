@@ -9,49 +9,25 @@ use hanse_schema::metadata;
 use hanse_schema::value::items;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
+use hanse_store::published::{AUTHENTICATIONS, OF_ALL, OF_PROVIDERS, WORKSPACE_TYPES};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
-use hanse_api_kinds::workspace_type::{AUTHENTICATIONS, WORKSPACE_TYPES};
 
-/// The storage name of ClusterRoleBindings.
-pub const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
-/// The storage name of ClusterRoles.
-pub const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
-
-/// The storage name of APIExports.
-pub const EXPORTS: &str = "apiexports.apis.kcp.io";
-/// The storage name of APIResourceSchemas.
-pub const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
-/// The storage name of APIConversions.
-pub const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
-/// The storage name of ClusterAgents.
-pub const AGENTS: &str = "clusteragents.mounts.hanse.dev";
-/// The storage name of ClusterMounts.
-pub const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
-/// The storage name of ServiceAccounts.
-pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+pub use hanse_store::published::{
+    AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, EXPORTS, MOUNTS, SCHEMAS, SERVICE_ACCOUNTS,
+};
 
 /// The resources that affect authorization in a logical cluster.
 pub const DECIDING: [&str; 7] =
     [EXPORTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
-/// The resources that only logical clusters with an export publish.
-pub(crate) const OF_PROVIDERS: [&str; 7] = [
-    "mutatingadmissionpolicies.admissionregistration.k8s.io",
-    "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
-    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
-    "validatingadmissionpolicies.admissionregistration.k8s.io",
-    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
-    "validatingwebhookconfigurations.admissionregistration.k8s.io",
-    SERVICE_ACCOUNTS,
-];
 /// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
 pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let mut all = [&DECIDING[..], &OF_PROVIDERS, &[SCHEMAS, CONVERSIONS, AGENTS, MOUNTS]].concat();
-    all.push(hanse_store::budget::report::RESOURCE);
+    let mut all =
+        [&OF_ALL[..], &OF_PROVIDERS, &[LOGICAL_CLUSTERS, SHARDS, hanse_store::budget::report::RESOURCE]].concat();
     all.sort_unstable();
     all
 });

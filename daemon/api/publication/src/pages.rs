@@ -13,9 +13,10 @@ use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
+use hanse_store::published::OF_PROVIDERS;
 use hanse_store::state::State;
 
-use crate::excerpt::{CLUSTER_ROLES, CONVERSIONS, EXPORTS, OF_PROVIDERS, PUBLISHED, SCHEMAS, excerpt, scope};
+use crate::excerpt::{CLUSTER_ROLES, CONVERSIONS, EXPORTS, PUBLISHED, SCHEMAS, excerpt, scope};
 use crate::index::{PublicationIndex, schemas_of};
 use crate::message::{Item, Page, Rest};
 use crate::parameters::{self, Reference};

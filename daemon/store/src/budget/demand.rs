@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use hanse_base::id::{ClusterId, Revision};
 
-use super::tally::{EXPORTS, Reach, Use, provider_of};
+use super::tally::{Reach, Use, provider_of};
 use crate::key::Key;
 use crate::object::Draft;
+use crate::published::EXPORTS;
 use crate::state::State;
 use crate::txn::{NewWorkspace, Operation};
 

@@ -13,16 +13,14 @@ use imbl::ordmap::DiffItem;
 use super::{Measure, report};
 use crate::key::{Key, Scope};
 use crate::object::Object;
+use crate::published::{EXPORTS, OF_ALL, OF_PROVIDERS};
 use crate::state::{ROOT, SYSTEM_PREFIX, State};
 use crate::workspace::WORKSPACES;
 
 /// The resource of bound definitions. The name of each starts with its provider's id and a colon.
 pub const BOUND_DEFINITIONS: &str = "bound/definitions";
-/// The resource whose objects make a logical cluster a provider.
-pub(super) const EXPORTS: &str = "apiexports.apis.kcp.io";
 
-/// How the bytes of a resource count towards [`Measure::Published`]. Replicas must agree on it, so a change needs a
-/// new [format](crate::format).
+/// How the bytes of a resource count towards [`Measure::Published`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
     /// Not at all.
@@ -38,33 +36,12 @@ impl Reach {
     #[must_use]
     pub fn of(resource: &str) -> Self {
         match resource {
-            _ if PUBLISHED.contains(&resource) => Self::Published,
+            _ if OF_ALL.contains(&resource) => Self::Published,
             _ if OF_PROVIDERS.contains(&resource) => Self::OfProviders,
             _ => Self::Local,
         }
     }
 }
-
-const PUBLISHED: [&str; 9] = [
-    EXPORTS,
-    "apiconversions.apis.kcp.io",
-    "apiresourceschemas.apis.kcp.io",
-    "clusteragents.mounts.hanse.dev",
-    "clustermounts.mounts.hanse.dev",
-    "clusterrolebindings.rbac.authorization.k8s.io",
-    "clusterroles.rbac.authorization.k8s.io",
-    "workspaceauthenticationconfigurations.tenancy.kcp.io",
-    "workspacetypes.tenancy.kcp.io",
-];
-const OF_PROVIDERS: [&str; 7] = [
-    "mutatingadmissionpolicies.admissionregistration.k8s.io",
-    "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
-    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
-    "serviceaccounts",
-    "validatingadmissionpolicies.admissionregistration.k8s.io",
-    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
-    "validatingwebhookconfigurations.admissionregistration.k8s.io",
-];
 
 /// What a workspace or a subtree uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -256,7 +233,7 @@ impl State {
         }
         let all = self.content.usage(id);
         let of_provider = if self.provides(id) { self.bytes_of_providers(id) } else { 0 };
-        let published = self.content.bytes_of(id, &PUBLISHED) + of_provider;
+        let published = self.content.bytes_of(id, &OF_ALL) + of_provider;
         Use { objects: all.objects - children.objects, bytes: all.bytes - children.bytes, published, ..everywhere }
     }
 

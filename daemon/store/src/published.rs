@@ -1,0 +1,46 @@
+//! The resources of tenants that other regions copy. Their bytes count against the budget for published bytes.
+//! Replicas must agree on that count, so a change of either list needs a new [format](crate::format).
+
+/// The storage name of ClusterRoleBindings.
+pub const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
+/// The storage name of ClusterRoles.
+pub const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
+/// The storage name of APIExports. They make a logical cluster a provider.
+pub const EXPORTS: &str = "apiexports.apis.kcp.io";
+/// The storage name of APIResourceSchemas.
+pub const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
+/// The storage name of APIConversions.
+pub const CONVERSIONS: &str = "apiconversions.apis.kcp.io";
+/// The storage name of ClusterAgents.
+pub const AGENTS: &str = "clusteragents.mounts.hanse.dev";
+/// The storage name of ClusterMounts.
+pub const MOUNTS: &str = "clustermounts.mounts.hanse.dev";
+/// The storage name of WorkspaceAuthenticationConfigurations.
+pub const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy.kcp.io";
+/// The storage name of WorkspaceTypes.
+pub const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
+/// The storage name of ServiceAccounts.
+pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+
+/// The resources that every logical cluster publishes.
+pub const OF_ALL: [&str; 9] = [
+    EXPORTS,
+    CONVERSIONS,
+    SCHEMAS,
+    AGENTS,
+    MOUNTS,
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    AUTHENTICATIONS,
+    WORKSPACE_TYPES,
+];
+/// The resources that only logical clusters with an export publish.
+pub const OF_PROVIDERS: [&str; 7] = [
+    "mutatingadmissionpolicies.admissionregistration.k8s.io",
+    "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
+    "mutatingwebhookconfigurations.admissionregistration.k8s.io",
+    "validatingadmissionpolicies.admissionregistration.k8s.io",
+    "validatingadmissionpolicybindings.admissionregistration.k8s.io",
+    "validatingwebhookconfigurations.admissionregistration.k8s.io",
+    SERVICE_ACCOUNTS,
+];
