@@ -12,6 +12,9 @@ use crate::chunk::{Body, Pool};
 use crate::event_kind::EventKind;
 use crate::key::Key;
 
+/// The memory of a stored object besides its JSON, labels and owners: its key, and its place in the indexes.
+pub const OVERHEAD_BYTES: u64 = 400;
+
 /// Labels as pairs, sorted by key, so that a selector need not parse the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
 

@@ -18,7 +18,7 @@ use hanse_store::format;
 use hanse_store::growth::COPY_SLACK_BYTES;
 use hanse_store::home::MemoryLevel;
 use hanse_store::key::Key;
-use hanse_store::object::Draft;
+use hanse_store::object::{Draft, OVERHEAD_BYTES};
 use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::json;
@@ -35,8 +35,6 @@ const MARKS_MAX: u64 = 10_000;
 const CLUSTER_MARKS_MAX: u64 = 16;
 /// The bytes of a marker. Markers take no space from objects.
 const MARK_BYTES: u64 = 35;
-/// The memory of an object besides its JSON. It counts if the daemon's memory has a limit.
-const OBJECT_BYTES: u64 = 400;
 /// The copies of all regions together may take this part of the daemon's memory.
 const MEMORY_DIVISOR: u64 = 8;
 const RESERVE_DIVISOR: u64 = 8;
@@ -77,7 +75,7 @@ impl Space {
         group: &'a GroupId,
     ) -> Intake<'a> {
         let (has_room, memory) = (federation.local().has_room(), federation.local().memory());
-        let (limit, object_bytes) = (self.limit(federation), if memory.limit.is_some() { OBJECT_BYTES } else { 0 });
+        let (limit, object_bytes) = (self.limit(federation), if memory.limit.is_some() { OVERHEAD_BYTES } else { 0 });
         let usage = state.usage(&copy::place(group));
         let marks = copy::left_out(state, group) * (MARK_BYTES + object_bytes);
         let used = (usage.bytes + usage.objects * object_bytes).saturating_sub(marks);
@@ -112,6 +110,7 @@ pub(super) struct Intake<'a> {
     has_room: bool,
     /// Whether the group commits an object that adds more than [`COPY_SLACK_BYTES`].
     may_grow: bool,
+    /// The overhead of an object. It counts if the daemon's memory has a limit.
     object_bytes: u64,
     used: u64,
     wanted: &'a mut BTreeMap<u8, u64>,
@@ -191,7 +190,7 @@ impl Intake<'_> {
             || copy::left_out_of(self.state, self.group, &item.cluster) + new.len() as u64 >= CLUSTER_MARKS_MAX;
         let name = if is_crowded { "" } else { item.name.as_str() };
         // Markers may take as much memory as the copy. Beyond that one stands for all, and the copy decides nothing.
-        let marks_max = MARKS_MAX.max(self.limit / (MARK_BYTES + OBJECT_BYTES));
+        let marks_max = MARKS_MAX.max(self.limit / (MARK_BYTES + OVERHEAD_BYTES));
         let has_room =
             |mark: &Key| copy::left_out(self.state, self.group) < marks_max || self.state.get(mark).is_some();
         let mark =

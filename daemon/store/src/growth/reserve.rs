@@ -17,7 +17,7 @@ use crate::state::{LOGICAL_CLUSTERS_PREFIX, ROOT, State};
 use crate::txn::{Operation, Txn};
 
 /// The memory of an object besides its JSON: its key, its place in the indexes, and a few labels and owners.
-const OBJECT_BYTES: u64 = 512;
+const OBJECT_BYTES: u64 = crate::object::OVERHEAD_BYTES + 112;
 /// The labels and owner references that [`OBJECT_BYTES`] covers.
 const ENTRIES_COVERED: usize = 8;
 /// The memory of each further one.
