@@ -188,6 +188,9 @@ impl Pages<'_> {
     /// The keys to send ahead: all changes of some logical clusters that have changed after `seen`. At each level of
     /// the tree, the subtree with the lightest changes goes first. An arrival waits for the cursor.
     fn ahead(&self, events: &[Arc<Event>], seen: Revision, turned: &BTreeSet<ClusterId>) -> Vec<Key> {
+        if events.last().is_none_or(|event| event.revision <= seen) {
+            return Vec::new();
+        }
         let mut by_cluster = BTreeMap::<ClusterId, (usize, Vec<&Arc<Event>>)>::new();
         for event in events {
             let (weight, own) = by_cluster.entry(event.key.cluster()).or_default();
