@@ -1,7 +1,7 @@
 //! Maintains the copy of one other group's publications: lists them, then follows changes from a cursor. The runner
 //! runs it on the group's leader.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -198,14 +198,9 @@ impl PublicationMirror {
 
     /// The keys that the copy has of the selected logical clusters. The cursor is of none.
     fn keys_of(&self, state: &State, selects: impl Fn(&ClusterId) -> bool) -> Vec<Key> {
-        let (place, mut selected, mut keys) = (copy::place(&self.group), BTreeMap::new(), Vec::new());
-        for key in state.cluster_content(&place, None) {
-            let decide = || ClusterId::new(key.namespace()).is_ok_and(|cluster| selects(&cluster));
-            if *selected.entry(key.namespace()).or_insert_with(decide) {
-                keys.push(key.clone());
-            }
-        }
-        keys
+        let place = copy::place(&self.group);
+        let keys = state.cluster_content(&place, None);
+        keys.filter(|key| ClusterId::new(key.namespace()).is_ok_and(|cluster| selects(&cluster))).cloned().collect()
     }
 
     /// Lists everything, and commits the differences.
