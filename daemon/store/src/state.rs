@@ -229,6 +229,12 @@ impl State {
         self.objects.get(key)
     }
 
+    /// An equal key that shares its bytes with the state's, if there is an object at it.
+    #[must_use]
+    pub fn shared_key(&self, key: Key) -> Key {
+        self.objects.get_key_value(&key).map(|(stored, _)| stored.clone()).unwrap_or(key)
+    }
+
     /// The objects of the scope in key order, starting after `after`.
     ///
     /// A namespace across all logical clusters scans all objects of the resource. For any other scope the cost is

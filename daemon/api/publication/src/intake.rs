@@ -212,7 +212,9 @@ impl Intake<'_> {
         Some(Draft { bytes: whole.bytes, revision_at: whole.revision_at, ..Draft::default() })
     }
 
+    /// A list keeps the keys of all objects until it ends, so they share the bytes of the stored ones.
     fn key(&self, item: &Item) -> Option<Key> {
-        copy::key(self.group, published(&item.resource)?, &item.cluster, &item.name)
+        let key = copy::key(self.group, published(&item.resource)?, &item.cluster, &item.name)?;
+        Some(self.state.shared_key(key))
     }
 }
