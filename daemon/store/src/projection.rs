@@ -39,6 +39,7 @@ impl State {
         let mut concerned = Vec::new();
         for (took_children, id) in before {
             self.index_budget(&id);
+            self.index_move(&id);
             self.tally.unsettle(id.clone());
             concerned.append(&mut self.index_order(&id));
             if self.takes_children(&id) != took_children || !self.shown.contains_key(&id) {

@@ -110,6 +110,20 @@ impl State {
         self.tree.get(id)?.row.custody.as_deref()
     }
 
+    /// The workspaces that have had another home, deleted ones included, in order.
+    pub fn moved(&self) -> impl Iterator<Item = &ClusterId> {
+        self.moved.iter()
+    }
+
+    /// Updates `moved` from a workspace's row.
+    pub(crate) fn index_move(&mut self, id: &ClusterId) {
+        if self.tree.get(id).is_some_and(|node| node.row.epoch > Epoch(1)) {
+            self.moved.insert(id.clone());
+        } else if self.moved.contains(id) {
+            self.moved.remove(id);
+        }
+    }
+
     /// The resources of a logical cluster that a move copies now. The doors follow in the parcel.
     pub fn moving_resources<'a>(&'a self, id: &'a ClusterId) -> impl Iterator<Item = &'a str> {
         self.cluster_resources(id).filter(|resource| *resource != WORKSPACES && !DOORS.contains(resource))

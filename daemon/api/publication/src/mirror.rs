@@ -193,7 +193,7 @@ impl PublicationMirror {
             return Vec::new();
         }
         self.swept = Some(Instant::now());
-        self.keys_of(state, |cluster| stay::is_obsolete(state, &self.group, cluster))
+        stay::obsolete_keys(state, &self.group)
     }
 
     /// The keys that the copy has of the selected logical clusters. The cursor is of none.

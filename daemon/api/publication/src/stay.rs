@@ -135,8 +135,20 @@ pub(crate) fn has_seen_moves(state: &State) -> bool {
     [copy::stored_as(STAYS), Transit::scope().resource].iter().any(|kind| state.newest_change(kind) > Revision(0))
 }
 
+/// The keys of the obsolete stays in a group's copy. Visits only the workspaces that have moved.
+pub(crate) fn obsolete_keys(state: &State, group: &GroupId) -> Vec<Key> {
+    let place = copy::place(group);
+    let mut keys = Vec::new();
+    for cluster in state.moved() {
+        if has_any(state, group, cluster) && is_obsolete(state, group, cluster) {
+            keys.extend(state.namespace_content(&place, cluster.as_str(), None).cloned());
+        }
+    }
+    keys
+}
+
 /// Whether a later stay has replaced the one in a group's copy, or the logical cluster was deleted after a move.
-pub(crate) fn is_obsolete(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
+fn is_obsolete(state: &State, group: &GroupId, cluster: &ClusterId) -> bool {
     let Some(node) = state.tree().get(cluster).filter(|node| node.row.epoch > FIRST) else { return false };
     let (held, used) = (mark(state, group, cluster).unwrap_or(FIRST), Stay::of(state, cluster));
     if node.row.deleted { held <= node.row.epoch } else { used.copy != Some(group) && held < used.epoch }
