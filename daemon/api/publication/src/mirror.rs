@@ -40,6 +40,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
 const ROOM_EVERY: Duration = Duration::from_secs(2);
 /// The interval for listing while objects are omitted and none would fit. A marker of many objects outlives them.
 const RELIST_EVERY: Duration = Duration::from_secs(3600);
+/// The pause after a list, for each [`RELIST_OBJECTS`] objects in it, before free space causes another. Changes arrive
+/// meanwhile.
+const RELIST_PAUSE: Duration = Duration::from_secs(10);
+const RELIST_OBJECTS: usize = 2_000;
 /// The most deletions or marks in one transaction, and logical clusters in one question.
 const BATCH_MAX: usize = 1_000;
 /// The least time between two searches for the publications that moves have made obsolete.
@@ -70,6 +74,8 @@ pub struct PublicationMirror {
     /// both.
     versions: Option<(bool, u8)>,
     listed: Instant,
+    /// The earliest time at which free space causes a list.
+    relist_from: Instant,
     /// Whether the last step succeeded.
     is_following: bool,
     created: Instant,
@@ -97,6 +103,7 @@ impl PublicationMirror {
             seen: None,
             versions: None,
             listed: Instant::now(),
+            relist_from: Instant::now(),
             is_following: false,
             created: Instant::now(),
             swept: None,
@@ -134,6 +141,7 @@ impl PublicationMirror {
         let (cursor, fence) = (copy::cursor(&state, &self.group), self.fence(&state));
         let lacks_objects = copy::lacks_objects(&state, &self.group);
         let can_be_completed = lacks_objects
+            && Instant::now() >= self.relist_from
             && (self.space.intake(&*self.federation, &state, &self.group).can_take_more()
                 || self.listed.elapsed() >= RELIST_EVERY);
         let (obsolete, own_format) = (self.obsolete(&state), state.format());
@@ -245,7 +253,9 @@ impl PublicationMirror {
             let revision = *first.get_or_insert(page.revision);
             stays.append(&mut page.arrivals);
             let Some(last) = page.items.pop().filter(|_| page.more) else {
+                let pauses = u32::try_from(listed.len() / RELIST_OBJECTS).unwrap_or(u32::MAX);
                 self.complete(fence, listed, stays, revision).await?;
+                self.relist_from = Instant::now() + RELIST_EVERY.min(RELIST_PAUSE * pauses);
                 self.seen = Some(revision);
                 return self.commit(fence, self.cursor(revision, begun_ms).into_iter().collect()).await;
             };

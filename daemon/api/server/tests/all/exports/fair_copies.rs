@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
+use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{self, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, SCHEMAS};
 use hanse_api_publication::message::{PublicationRequest, ask};
+use hanse_api_publication::mirror::PublicationMirror;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::format;
 use hanse_store::home::Home;
@@ -185,4 +187,27 @@ async fn a_list_takes_small_tenants_and_their_changes_before_the_bulk() {
     follower(&all[1], &all[0]).step(Duration::ZERO).await.unwrap();
     assert!(passed.load(Relaxed));
     assert_eq!(all[1].home.read_local().count(&copy::scope(all[0].home.group(), SCHEMAS, None)), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_full_copy_takes_deletions_at_once_and_pauses_between_lists() {
+    let (all, [_, big, _]) = world().await;
+    let (eu, us) = (&all[0].home, &all[1].home);
+    let limits = WorkspaceLimits { copy_bytes_max: 100_000, ..WorkspaceLimits::default() };
+    let mut follower = PublicationMirror::new(all[1].link.clone(), all[1].clock.clone(), eu.group().clone(), limits);
+    let has_first = || copied(us, &big, CLUSTER_ROLE_BINDINGS).contains(&"0".to_owned());
+    put(eu, &big, CLUSTER_ROLE_BINDINGS, 0..2_000, &binding("joe", "view"));
+    follower.step(Duration::ZERO).await.unwrap();
+    assert!(has_first());
+
+    let keys = (0..2_000).map(|name: u32| Key::new(CLUSTER_ROLE_BINDINGS, &big, "", &name.to_string()).unwrap());
+    apply(eu, keys.map(Operation::Delete).collect());
+    for _ in 0..4 {
+        follower.step(Duration::ZERO).await.unwrap();
+        assert!(!has_first());
+    }
+    assert!(copy::left_out(&us.read_local(), eu.group()) > 0, "only a list removes a marker of many objects");
+    tokio::time::advance(Duration::from_secs(10)).await;
+    follower.step(Duration::ZERO).await.unwrap();
+    assert_eq!(copy::left_out(&us.read_local(), eu.group()), 0);
 }
