@@ -117,7 +117,10 @@ impl PublicationMirror {
             self.step(self.confirm_every).await?;
         } else {
             self.step(Duration::ZERO).await?;
-            self.compare().await?;
+            // A step that leaves no position was a list itself.
+            if self.position.is_some() {
+                self.compare().await?;
+            }
         }
         self.is_following = true;
         Ok(())

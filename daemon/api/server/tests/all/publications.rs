@@ -134,3 +134,12 @@ async fn a_follower_that_begins_compares_its_copy_though_the_cursor_fits() {
     follower(us, eu).reconcile().await.unwrap();
     assert!(us.home.read_local().get(&lost).is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_without_a_copy_lists_once() {
+    let all = tenants().await;
+    let requests = || all[1].link.forwarded.lock().unwrap().len();
+    let before = requests();
+    follower(&all[1], &all[0]).reconcile().await.unwrap();
+    assert_eq!(requests(), before + 1);
+}
