@@ -16,7 +16,7 @@ use hanse_store::object::Object;
 use hanse_store::published::OF_PROVIDERS;
 use hanse_store::state::State;
 
-use crate::excerpt::{CLUSTER_ROLES, CONVERSIONS, EXPORTS, PUBLISHED, SCHEMAS, excerpt, scope};
+use crate::excerpt::{CLUSTER_ROLES, CONVERSIONS, EXPORTS, PUBLISHED, SCHEMAS, SERVICE_ACCOUNTS, excerpt, scope};
 use crate::index::{PublicationIndex, schemas_of};
 use crate::message::{Item, Page, Rest};
 use crate::parameters::{self, Reference};
@@ -35,6 +35,8 @@ const ITEM_BYTES: usize = PAGE_BYTES.div_ceil(PAGE_ITEMS);
 const ARRIVALS_MAX: usize = 32;
 /// The most keys that one page of a list examines.
 const SCANNED_MAX: usize = 20_000;
+/// A LogicalCluster counts as this many keys, because the list parses it.
+const PARSED_KEYS: usize = 4;
 /// The search for changes to send ahead ends at this many logical clusters that do not fit.
 const MISFITS_MAX: usize = 16;
 
@@ -78,14 +80,28 @@ impl Pages<'_> {
         let served = keys.filter(|key| !stay::is_away(self.state, &key.cluster()));
         let mut scanned = 0;
         // The next page begins after the last item.
-        let selected = served.take(SCANNED_MAX).filter(|key| {
-            scanned += 1;
-            scanned == SCANNED_MAX || before_rank.is_none_or(|before| self.rank(key) < before)
+        let selected = served.map_while(|key| {
+            if scanned >= SCANNED_MAX {
+                return None;
+            }
+            let is_due = before_rank.is_none_or(|before| self.rank(key) < before);
+            scanned += if is_due && key.resource() == LOGICAL_CLUSTERS { PARSED_KEYS } else { 1 };
+            Some((scanned >= SCANNED_MAX || is_due && !self.is_blank(key)).then_some(key))
         });
-        let page = self.filled(selected, PAGE_ITEMS, PAGE_BYTES);
+        let page = self.filled(selected.flatten(), PAGE_ITEMS, PAGE_BYTES);
         let doors = page.items.iter().filter(|item| item.resource == LOGICAL_CLUSTERS);
         let arrivals = doors.filter_map(|item| stay::later_stay(self.state, item.cluster.clone())).collect();
-        Page { arrivals, more: page.more || scanned == SCANNED_MAX, ..page }
+        Page { arrivals, more: page.more || scanned >= SCANNED_MAX, ..page }
+    }
+
+    /// Whether the key is a LogicalCluster or a ServiceAccount of which nothing is published, as in most workspaces. A
+    /// list needs no item for it, because a mirror deletes what a list lacks. The item of an arrival carries its epoch.
+    fn is_blank(&self, key: &Key) -> bool {
+        let may_be_blank = match key.resource() {
+            LOGICAL_CLUSTERS => stay::later_stay(self.state, key.cluster()).is_none(),
+            resource => resource == SERVICE_ACCOUNTS,
+        };
+        may_be_blank && self.state.get(key).and_then(|object| excerpt(self.state, key, object)).is_none()
     }
 
     /// The next page of changes; `None` if it would need a [`Rest`] that the follower or an arrival does not allow.

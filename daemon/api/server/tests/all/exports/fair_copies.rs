@@ -211,3 +211,16 @@ async fn a_large_full_copy_takes_deletions_at_once_and_pauses_between_lists() {
     follower.step(Duration::ZERO).await.unwrap();
     assert_eq!(copy::left_out(&us.read_local(), eu.group()), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_list_has_the_service_accounts_of_providers_only() {
+    let (all, [acme, big, _]) = world().await;
+    let eu = &all[0].home;
+    put(eu, &acme, excerpt::SERVICE_ACCOUNTS, ["of-provider"], &sized(1));
+    put(eu, &big, excerpt::SERVICE_ACCOUNTS, ["of-consumer"], &sized(1));
+    export(eu, &acme, "one", ["a"]);
+    let question = PublicationRequest::List { after: None, small_bytes: None, before_rank: None };
+    let page = ask(&*all[1].link, eu.group(), &question).await.unwrap();
+    let has = |name: &str| page.items.iter().any(|item| item.name == name);
+    assert!(has("of-provider") && !has("of-consumer"));
+}
