@@ -115,15 +115,48 @@ pub fn reserve_body(body: &[u8]) -> Result<(), ApiError> {
 ///
 /// # Errors
 /// As [`reserve`].
-pub fn reserve_decoded(body: &[u8], value: &Value) -> Result<(), ApiError> {
-    fn values(value: &Value) -> usize {
-        1 + match value {
-            Value::Array(items) => items.iter().map(values).sum::<usize>(),
-            Value::Object(map) => map.values().map(values).sum::<usize>(),
-            _ => 0,
+pub fn reserve_decoded(value: &Value) -> Result<(), ApiError> {
+    charged(|charge| charge.grow_body(TreeSize::of(value).write_bytes()))
+}
+
+/// Raises the reservation for a body of YAML to what so many of its tokens or nodes need while it is parsed.
+pub(crate) fn reserve_nodes(count: usize) -> Result<(), ApiError> {
+    charged(|charge| charge.grow_body(count * NODE_BYTES))
+}
+
+/// The counts that determine the memory of a value.
+#[derive(Default)]
+struct TreeSize {
+    values: usize,
+    /// The length of its keys and strings.
+    text_bytes: usize,
+}
+
+impl TreeSize {
+    fn of(value: &Value) -> Self {
+        let mut size = Self::default();
+        size.count(value);
+        size
+    }
+
+    fn count(&mut self, value: &Value) {
+        self.values += 1;
+        match value {
+            Value::String(text) => self.text_bytes += text.len(),
+            Value::Array(items) => items.iter().for_each(|item| self.count(item)),
+            Value::Object(map) => {
+                for (key, inner) in map {
+                    self.text_bytes += key.len();
+                    self.count(inner);
+                }
+            }
+            _ => {}
         }
     }
-    charged(|charge| charge.grow_body(body.len() * WRITE_COPIES + values(value) * WRITE_VALUE_BYTES))
+
+    fn write_bytes(&self) -> usize {
+        self.text_bytes * WRITE_COPIES + self.values * WRITE_VALUE_BYTES
+    }
 }
 
 /// Joins a list of JSON, and reserves the memory for indenting it or, if `is_parsed`, for turning it into YAML.
@@ -182,6 +215,8 @@ fn values_bytes(json: &[u8], each: usize) -> usize {
 
 /// A value in a tree, with its key and its part of a map's spare capacity.
 const VALUE_BYTES: usize = 192;
+/// A node of YAML, or the tokens around one punctuation mark.
+const NODE_BYTES: usize = 256;
 /// A value in a write, which holds copies of the tree and the sets of its field managers.
 const WRITE_VALUE_BYTES: usize = 1_024;
 /// The copies of a body's text in a write: received, decoded, encoded, proposed, logged, returned.

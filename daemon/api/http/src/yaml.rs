@@ -27,6 +27,9 @@ use tree::Tree;
 /// A longer key is written after a `?`: parsers look only 1,024 characters ahead for the colon.
 const IMPLICIT_KEY_BYTES_MAX: usize = 1000;
 
+/// Only a few tokens fit between two of these.
+const PUNCTUATION: &[u8] = b",:[]{}-?&*!\n\r";
+
 /// A YAML document as JSON.
 #[derive(Debug, Clone, PartialEq)]
 pub struct YamlDocument {
@@ -54,6 +57,8 @@ pub fn to_json(body: &[u8]) -> Result<YamlDocument, Problem> {
         return Ok(YamlDocument { value, duplicates: Vec::new() });
     }
     let text = readable(body)?;
+    // The scanner queues all tokens of a collection in brackets before it yields the first, so they are counted ahead.
+    problem::reserve(text.bytes().filter(|byte| PUNCTUATION.contains(byte)).count())?;
     let Some((tree, root)) = Tree::read(&text)? else {
         return Ok(YamlDocument { value: Value::Null, duplicates: Vec::new() });
     };

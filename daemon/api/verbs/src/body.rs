@@ -42,7 +42,7 @@ pub(crate) fn sent(
         BodyType::Protobuf => (protobuf::decode(kind, body)?, Vec::new()),
     };
     if !matches!(encoding, BodyType::Json) {
-        memory::reserve_decoded(body, &object)?;
+        memory::reserve_decoded(&object)?;
     }
     Ok((object, warnings))
 }

@@ -46,7 +46,7 @@ fn missing(call: &Call<'_>, name: &str, uid: &str) -> ApiError {
 /// Parses the body and fills in its name from the path. Also returns its duplicate keys.
 fn read(call: &Call<'_>, body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
     let (mut applied, duplicates) = yaml::applied(body)?;
-    hanse_api_http::memory::reserve_decoded(body, &applied)?;
+    hanse_api_http::memory::reserve_decoded(&applied)?;
     if !applied["metadata"].is_object() {
         applied["metadata"] = Value::Object(serde_json::Map::new());
     }

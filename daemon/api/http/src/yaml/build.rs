@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use hanse_schema::cause::quote;
 use serde_json::{Map, Value};
 
-use super::problem::Problem;
+use super::problem::{Problem, reserve};
 use super::resolve::{Key, Scalar, key, resolve};
 use super::tree::{Content, DEPTH_MAX, NODES_MAX, Node, Tree};
 
@@ -173,7 +173,7 @@ impl<'t> Builder<'t> {
         if mostly || self.decoded > 2 * NODES_MAX {
             return Err(excessive());
         }
-        Ok(())
+        if self.decoded.is_multiple_of(NODES_PER_RESERVATION) { reserve(self.decoded) } else { Ok(()) }
     }
 
     fn weigh(&mut self, text: &str) -> Result<(), Problem> {
@@ -245,6 +245,7 @@ fn excessive() -> Problem {
     Problem::new("document contains excessive aliasing")
 }
 
+const NODES_PER_RESERVATION: usize = 1_024;
 const SHOWN_CHARACTERS_MAX: usize = 200;
 /// Maximum number of duplicate key messages, as for JSON. Further ones are dropped.
 const DUPLICATES_MAX: usize = 100;

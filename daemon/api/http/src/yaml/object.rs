@@ -16,8 +16,7 @@ use crate::status::ApiError;
 /// # Errors
 /// 400 as for JSON, and for invalid YAML.
 pub fn object(kind: &Kind, body: &[u8], validation: FieldValidation) -> Result<Decoded, ApiError> {
-    let read =
-        to_json(body).map_err(|problem| ApiError::BadRequest(unrecognized(&kind.kind, body, &problem.to_string())))?;
+    let read = to_json(body).map_err(|problem| problem.refusal(|why| unrecognized(&kind.kind, body, why)))?;
     let decoded = decode(kind, read.value.to_string().as_bytes(), validation);
     let Some(complaint) = read.complaint() else { return Ok(decoded?) };
     match (validation, decoded) {
@@ -49,7 +48,7 @@ pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b,
     if sent != BodyType::Yaml {
         return Ok(Cow::Borrowed(body));
     }
-    let read = to_json(body).map_err(|problem| ApiError::BadRequest(unrecognized(name, body, &problem.to_string())))?;
+    let read = to_json(body).map_err(|problem| problem.refusal(|why| unrecognized(name, body, why)))?;
     Ok(Cow::Owned(read.value.to_string().into_bytes()))
 }
 
@@ -58,8 +57,7 @@ pub fn as_json<'b>(name: &str, sent: BodyType, body: &'b [u8]) -> Result<Cow<'b,
 /// # Errors
 /// 400 if the body is invalid YAML or not an object.
 pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
-    let refused = |why: String| ApiError::BadRequest(format!("error decoding YAML: {why}"));
-    let read = to_json(body).map_err(|problem| refused(format!("{CONVERTING}{problem}")))?;
+    let read = to_json(body).map_err(|problem| problem.refusal(|why| format!("{DECODING}{CONVERTING}{why}")))?;
     let kind = match &read.value {
         Value::Object(_) => return Ok((read.value, read.duplicates)),
         Value::Null => return Ok((Value::Object(serde_json::Map::new()), Vec::new())),
@@ -68,8 +66,8 @@ pub fn applied(body: &[u8]) -> Result<(Value, Vec<String>), ApiError> {
         Value::Number(_) => "number",
         Value::Bool(_) => "bool",
     };
-    Err(refused(format!(
-        "error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
+    Err(ApiError::BadRequest(format!(
+        "{DECODING}error unmarshaling JSON: while decoding JSON: json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
     )))
 }
 
@@ -91,6 +89,7 @@ pub fn applied_duplicates(duplicates: Vec<String>, validation: FieldValidation) 
     }
 }
 
+const DECODING: &str = "error decoding YAML: ";
 const CONVERTING: &str = "error converting YAML to JSON: ";
 
 #[cfg(test)]

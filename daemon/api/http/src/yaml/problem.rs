@@ -2,20 +2,37 @@
 
 use saphyr_parser::ScanError;
 
+use crate::memory;
+use crate::status::ApiError;
+
 /// The reason why a document cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Problem(String);
+pub enum Problem {
+    /// The text is invalid, or exceeds a fixed limit.
+    #[error("{0}")]
+    Text(String),
+    /// The request has no memory for the document.
+    #[error("{}", .0.message())]
+    Memory(Box<ApiError>),
+}
 
 impl Problem {
     /// A problem of the document as a whole.
     pub(super) fn new(why: impl AsRef<str>) -> Self {
-        Self(format!("yaml: {}", why.as_ref()))
+        Self::Text(format!("yaml: {}", why.as_ref()))
     }
 
     /// A value that JSON cannot represent.
     pub(super) fn in_json(why: impl Into<String>) -> Self {
-        Self(why.into())
+        Self::Text(why.into())
+    }
+
+    /// The error for the client. `word` builds the message about an invalid text.
+    pub(super) fn refusal(self, word: impl FnOnce(&str) -> String) -> ApiError {
+        match self {
+            Self::Text(why) => ApiError::BadRequest(word(&why)),
+            Self::Memory(refusal) => *refusal,
+        }
     }
 
     /// Translates an error of the parser. Upstream's messages are shorter. It counts lines from 0 for grammar errors
@@ -29,6 +46,11 @@ impl Problem {
             (line, Broken::Token) => Self::new(format!("line {}: {said}", line + 1)),
         }
     }
+}
+
+/// Reserves the memory for so many tokens or nodes.
+pub(super) fn reserve(count: usize) -> Result<(), Problem> {
+    memory::reserve_nodes(count).map_err(|refusal| Problem::Memory(Box::new(refusal)))
 }
 
 /// The parser stage that found an error.

@@ -117,3 +117,16 @@ async fn a_deletecollection_without_memory_for_its_response_deletes_nothing() {
     let refusal = region.send(&format!("DELETE {MAPS}"), &[ALICE, ("accept", "application/yaml")], "").await;
     assert_eq!((refusal.status, region.home_revision()), (413, before));
 }
+
+/// Each text ends in an error of YAML, which the parser must not reach.
+#[tokio::test]
+async fn yaml_is_refused_before_its_tokens_or_aliases_fill_the_memory() {
+    let region = small_region().await;
+    let tokens = format!("- [{}", "a,".repeat(30_000));
+    let aliases = format!("a: &a [{}]\nb: [{}]\nc: .inf\n", "x,".repeat(1_000), "*a,".repeat(30));
+    for body in [tokens, aliases] {
+        let headers = [ALICE, ("content-type", "application/yaml")];
+        let refusal = region.send(&format!("POST {MAPS}"), &headers, body).await;
+        assert!(refusal.failure(413).contains("6 MiB of memory"));
+    }
+}
