@@ -119,6 +119,24 @@ pub fn reserve_decoded(value: &Value) -> Result<(), ApiError> {
     charged(|charge| charge.grow_body(TreeSize::of(value).write_bytes()))
 }
 
+/// Raises the request's reservation to what a write of this object needs, after a patch, defaults or admission may have
+/// enlarged it. Like [`hold`], it takes no more than a request may hold.
+///
+/// # Errors
+/// 429: the user or the workspace has its share. 413: the object is far too large to be stored.
+pub fn reserve_object(object: &Value) -> Result<(), ApiError> {
+    charged(|charge| {
+        let size = TreeSize::of(object);
+        if size.text_bytes > OBJECT_TEXT_BYTES_MAX {
+            let mib = OBJECT_TEXT_BYTES_MAX >> 20;
+            return Err(ApiError::TooLarge(format!(
+                "defaults, policies or webhooks enlarge the object beyond {mib} MiB"
+            )));
+        }
+        charge.grow_to(size.write_bytes().min(charge.bytes_max()))
+    })
+}
+
 /// Raises the reservation for a body of YAML to what so many of its tokens or nodes need while it is parsed.
 pub(crate) fn reserve_nodes(count: usize) -> Result<(), ApiError> {
     charged(|charge| charge.grow_body(count * NODE_BYTES))
@@ -221,6 +239,8 @@ const NODE_BYTES: usize = 256;
 const WRITE_VALUE_BYTES: usize = 1_024;
 /// The copies of a body's text in a write: received, decoded, encoded, proposed, logged, returned.
 const WRITE_COPIES: usize = 6;
+/// The text of an object during a write. Mutations add up, and the limit of a stored object applies only after the last.
+const OBJECT_TEXT_BYTES_MAX: usize = 8 << 20;
 /// The references to one item of a list.
 pub const ITEM_BYTES: usize = 96;
 

@@ -25,6 +25,7 @@ use crate::managed_fields::Manager;
 use hanse_api_admission::Operation;
 use hanse_api_admission::write_rules::{self, AFTER_ADMISSION};
 use hanse_api_authn::user::User;
+use hanse_api_http::memory;
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::StatusCommit;
@@ -70,6 +71,7 @@ impl<'a> Write<'a> {
         let Desired { mut object, managed, mut warnings } = desired;
         call.warnings.add(&warnings);
         ready(call, &mut object, old.as_ref());
+        memory::reserve_object(&object)?;
         if !managed {
             Manager::new(call, options).update(old.as_ref(), &mut object).await;
         }

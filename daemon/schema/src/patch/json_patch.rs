@@ -5,7 +5,7 @@
 use serde_json::{Map, Value};
 
 use super::error::PatchError;
-use crate::json::depth;
+use crate::json::{VALUES_MAX, depth};
 
 /// A patch may have this many operations.
 pub const OPERATIONS_MAX: usize = 10_000;
@@ -41,7 +41,7 @@ pub fn apply(object: &Value, patch: &Value) -> Result<Value, PatchError> {
             "Request entity is too large: the JSON patch can nest more than {LEVELS_MAX} levels"
         )));
     }
-    let mut document = Document { root: object.clone(), copied_bytes: 0 };
+    let mut document = Document { root: object.clone(), copied_bytes: 0, copied_values: 0 };
     for operation in operations {
         document.run(operation).map_err(PatchError::Inapplicable)?;
     }
@@ -71,6 +71,14 @@ fn longest_list(value: &Value) -> usize {
     }
 }
 
+fn values(value: &Value) -> usize {
+    1 + match value {
+        Value::Array(items) => items.iter().map(values).sum::<usize>(),
+        Value::Object(map) => map.values().map(values).sum::<usize>(),
+        _ => 0,
+    }
+}
+
 fn operations(patch: &Value) -> Result<Vec<&Map<String, Value>>, String> {
     let wrong = |found: &Value, wanted: &str| {
         let found = match found {
@@ -94,6 +102,7 @@ fn operations(patch: &Value) -> Result<Vec<&Map<String, Value>>, String> {
 struct Document {
     root: Value,
     copied_bytes: usize,
+    copied_values: usize,
 }
 
 impl Document {
@@ -196,6 +205,11 @@ impl Document {
             path(operation).map_err(|_missing| "copy operation failed to decode path: missing value".to_owned())?;
         self.copied_bytes =
             self.copied_bytes.saturating_add(if copied.is_null() { 0 } else { copied.to_string().len() });
+        self.copied_values += values(&copied);
+        // Upstream limits only the bytes, which can stand for a tree of fifty times their size.
+        if self.copied_values > VALUES_MAX {
+            return Err(format!("Unable to complete the copy, the copies have more than {VALUES_MAX} values"));
+        }
         let copied_bytes = self.copied_bytes;
         let Some((parent, key)) = self.find(path) else {
             return Err(format!(

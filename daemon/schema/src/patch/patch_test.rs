@@ -224,6 +224,13 @@ fn json_patches_have_limits() {
 }
 
 #[test]
+fn a_json_patch_copies_no_more_values_than_an_object_may_have() {
+    let doubling = Value::Array(vec![json!({"op": "copy", "from": "/a", "path": "/a/-"}); 7]);
+    let error = json_patch::apply(&json!({"a": vec![0; 1_000]}), &doubling).unwrap_err();
+    assert!(error.to_string().ends_with("more than 100000 values"), "{error}");
+}
+
+#[test]
 fn long_lists_are_not_worked_on_for_long() {
     let long: Vec<String> = (0..strategic::MERGED_ITEMS_MAX).map(|n| n.to_string()).collect();
     let object = json!({"metadata": {"finalizers": long}});

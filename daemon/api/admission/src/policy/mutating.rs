@@ -25,6 +25,7 @@ use crate::policy::validating::details;
 use crate::policy::{AdmissionPolicies, MUTATING, MUTATING_BINDINGS, Policy, PolicyBinding, binds, namespace_of};
 use crate::reinvocation::Round;
 use crate::version;
+use hanse_api_http::memory;
 use hanse_api_http::status::{ApiError, Denial};
 
 /// One change that a policy makes.
@@ -244,6 +245,7 @@ impl Invocation {
                     let (changed, taken) =
                         version::taken(attributes.context, &self.kind, &operation.object, object, &made).await?;
                     any |= changed;
+                    memory::reserve_object(&taken)?;
                     operation.object = taken;
                     shown.object = Some(version::shown(attributes.context, &self.kind, &operation.object).await?);
                 }

@@ -12,6 +12,7 @@ use crate::review::VersionedObjects;
 use crate::version;
 use crate::warnings::Warnings;
 use crate::webhook::{CallError, Webhook, Webhooks, note};
+use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
 
 /// A webhook to call, with the objects to send.
@@ -88,6 +89,7 @@ impl Webhooks {
         let made = made.map_err(|error| refused(ApiError::Internal(error.to_string())))?;
         let (changed, taken) =
             version::taken(attributes.context, kind, &operation.object, object, &made).await.map_err(refused)?;
+        memory::reserve_object(&taken).map_err(refused)?;
         operation.object = taken;
         Ok(changed)
     }

@@ -159,6 +159,14 @@ impl Charge {
         Ok(())
     }
 
+    /// Raises the whole charge to `bytes`.
+    pub(super) fn grow_to(&self, bytes: usize) -> Result<(), ApiError> {
+        match bytes.saturating_sub(self.bytes()) {
+            0 => Ok(()),
+            more => self.grow(more),
+        }
+    }
+
     pub(super) fn hold(&self, bytes: usize) -> Result<Held, ApiError> {
         let bytes = bytes.min(self.bytes_max().saturating_sub(self.bytes()));
         if bytes > 0 {

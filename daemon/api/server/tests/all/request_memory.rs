@@ -130,3 +130,21 @@ async fn yaml_is_refused_before_its_tokens_or_aliases_fill_the_memory() {
         assert!(refusal.failure(413).contains("6 MiB of memory"));
     }
 }
+
+#[tokio::test]
+async fn a_small_patch_costs_the_object_that_it_makes() {
+    let region = small_region().await;
+    region.post(MAPS, &large("text")).await.expect(201);
+    region.post(MAPS, &json!({"metadata": {"name": "seed"}, "data": {"a": "x".repeat(10_000)}})).await.expect(201);
+    let copy = |number: usize| json!({"op": "copy", "from": "/data/a", "path": format!("/data/a{number}")});
+    let patch = (0..100).map(copy).collect::<Value>().to_string();
+    let (line, headers) = (format!("PATCH {MAPS}/seed"), [ALICE, ("content-type", "application/json-patch+json")]);
+    let mut held = Vec::new();
+    for _ in 0..4 {
+        held.push(region.api.respond(request(&format!("GET {MAPS}/text"), &[ALICE], ""), None).await);
+    }
+    region.send(&line, &headers, "[]").await.expect(200);
+    region.send(&line, &headers, patch.clone()).await.failure(429);
+    drop(held);
+    region.send(&line, &headers, patch).await.expect(200);
+}
