@@ -13,6 +13,9 @@ use crate::json::{DEPTH_MAX, VALUES_MAX};
 use crate::quantity;
 use crate::time::{Moment, Precision};
 
+/// The bytes of a joined message that count as one value.
+const JOINED_BYTES_PER_VALUE: usize = 128;
+
 /// The values of an object's fields as they are read, in the order of its descriptor.
 pub(super) struct Slots {
     descriptor: &'static TypeDescriptor,
@@ -62,6 +65,7 @@ impl Slots {
         }
         for (index, bytes) in parts {
             if let Some(field) = self.descriptor.fields.get(index) {
+                self.spend_joined(&bytes)?;
                 let value = self.value(field, &field.kind, Wire::Bytes(&bytes))?;
                 self.set(index, value);
             }
@@ -125,6 +129,17 @@ impl Slots {
         Ok(())
     }
 
+    /// Counts a message that was joined from several occurrences. Each level of nesting can hold such a copy.
+    #[allow(clippy::ptr_arg, reason = "only an owned message is a copy")]
+    fn spend_joined(&mut self, message: &Cow<'_, [u8]>) -> Result<(), WireError> {
+        self.spend(if matches!(message, Cow::Owned(_)) { message.len() / JOINED_BYTES_PER_VALUE } else { 0 })
+    }
+
+    /// Counts embedded JSON before it is parsed. It counts half, because an entry of `fieldsV1` has two of the marks.
+    fn spend_json<'b>(&mut self, bytes: &'b [u8]) -> Result<&'b [u8], WireError> {
+        self.spend(bytes.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count() / 2).map(|()| bytes)
+    }
+
     fn object(&mut self, descriptor: &'static TypeDescriptor, bytes: &[u8]) -> Result<Value, WireError> {
         self.spend(descriptor.fields_always())?;
         let mut slots = Self::at(descriptor, self.depth + 1, self.left);
@@ -174,9 +189,9 @@ impl Slots {
             FieldKind::Bytes => Value::String(STANDARD.encode(wire.bytes(name)?)),
             FieldKind::Time => return time(field, wire.bytes(name)?, Precision::Seconds),
             FieldKind::MicroTime => return time(field, wire.bytes(name)?, Precision::Micros),
-            FieldKind::Any => return json(field, wire.bytes(name)?),
+            FieldKind::Any => return json(field, self.spend_json(wire.bytes(name)?)?),
             FieldKind::Json(_) => {
-                let mut value = json(field, wire.bytes(name)?)?;
+                let mut value = json(field, self.spend_json(wire.bytes(name)?)?)?;
                 self.spend(value.as_mut().map_or(0, canonical_json))?;
                 return Ok(value);
             }
@@ -239,7 +254,10 @@ impl Slots {
             return Ok(Some(Value::Array(items)));
         }
         match parts.first() {
-            Some((_, schema)) => self.object(descriptor, schema).map(Some),
+            Some((_, schema)) => {
+                self.spend_joined(schema)?;
+                self.object(descriptor, schema).map(Some)
+            }
             None => Ok((alternative == Alternative::Bool).then_some(Value::Bool(allows))),
         }
     }

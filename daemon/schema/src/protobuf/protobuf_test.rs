@@ -263,6 +263,15 @@ fn small_bodies_do_not_make_large_objects() {
             (0..5).map(|at| u8::try_from(length >> (7 * at) & 0x7f).unwrap() | if at < 4 { 0x80 } else { 0 }).collect();
         [&[number << 3 | 2], length.as_slice(), value].concat()
     };
+    let refusal = |raw: &[u8]| {
+        let error = decode(config_map(), &[b"k8s\0".to_vec(), long(2, raw)].concat()).unwrap_err();
+        assert!(error.to_string().contains("exceeded max number of values"), "{error}");
+    };
+    // A message in two occurrences is joined in a copy.
+    refusal(&[long(1, &long(1, &vec![b'x'; 13 << 20])), piece(1, b"")].concat());
+    // The field 17 of the metadata is `managedFields`.
+    let entry = long(7, &long(1, format!("[{}0]", "0,".repeat(200_000)).as_bytes()));
+    refusal(&long(1, &[[0x8a, 0x01].as_slice(), &long(1, &entry)[1..]].concat()));
     // Each owner reference is two bytes here and four fields with their names when it is written.
     for (owners, taken) in [(19_999, true), (20_000, false)] {
         let raw = long(1, &piece(13, b"").repeat(owners));
