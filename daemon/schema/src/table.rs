@@ -22,8 +22,17 @@ pub fn column_definitions(kind: &Kind) -> Vec<Value> {
 /// The cells of an object's row, one for each column, wide ones included. `now_ms` is the time in milliseconds since the epoch.
 #[must_use]
 pub fn cells(kind: &Kind, object: &Value, now_ms: i64) -> Vec<Value> {
-    kind.columns.iter().map(|column| cell(column, object, now_ms)).collect()
+    let mut text_bytes = 0;
+    let counted = |column: &Column| {
+        let made = if text_bytes < ROW_BYTES_MAX { cell(column, object, now_ms) } else { Value::Null };
+        text_bytes += made.as_str().map_or(0, str::len);
+        made
+    };
+    kind.columns.iter().map(counted).collect()
 }
+
+/// The text of a row after which further cells are null. Thousands of a CRD's columns can show the same large field.
+const ROW_BYTES_MAX: usize = 2 << 20;
 
 fn crd(column: &Column) -> Value {
     let mut map = Map::new();

@@ -1,4 +1,5 @@
 use super::cells;
+use crate::kind::Kind;
 use crate::kinds::by_kind;
 use serde_json::{Value, json};
 
@@ -161,4 +162,12 @@ fn rows_of_webhooks_and_policies_read_as_kubectl_shows_them() {
             json!(["p", "q", "*/c", "<unknown>"]),
         ),
     ]);
+}
+
+#[test]
+fn columns_do_not_multiply_a_large_field() {
+    let mut kind = Kind::clone(by_kind("", "v1", "ConfigMap").unwrap());
+    kind.columns = vec![kind.columns[0].clone(); 4];
+    let row = cells(&kind, &json!({"metadata": {"name": "x".repeat(1 << 20)}}), 0);
+    assert_eq!(row.iter().map(Value::is_null).collect::<Vec<_>>(), [false, false, true, true]);
 }
