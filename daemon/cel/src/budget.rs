@@ -1,12 +1,31 @@
 //! The cost, work and memory limits of an evaluation, and the errors that end it.
 
+use std::cell::Cell;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 /// Elementary steps (a comparison of two values, 64 bytes copied) that one unit of cost pays for. Kubernetes' cost
 /// model counts neither the values nested in the operands of `==` nor the output of `replace`; the work meter does.
 const WORK_PER_COST: u64 = 4;
 /// Steps granted to every evaluation, however small its budget.
 const WORK_MIN: u64 = 2_000_000;
-/// Limit of the bytes that one evaluation allocates in total, including values that are no longer in use.
-const MEMORY_BYTES_MAX: u64 = 64 << 20;
+/// The bytes of a new [`MemoryBudget`].
+static MEMORY_BYTES_MAX: AtomicUsize = AtomicUsize::new(64 << 20);
+
+/// Lowers the bytes of every later [`MemoryBudget`] of the process.
+pub fn limit_memory(bytes: usize) {
+    MEMORY_BYTES_MAX.fetch_min(bytes, Ordering::Relaxed);
+}
+
+/// The bytes that evaluations may still allocate, counting values that are no longer in use. Evaluations whose results
+/// are alive together must share one.
+#[derive(Debug)]
+pub struct MemoryBudget(Cell<usize>);
+
+impl Default for MemoryBudget {
+    fn default() -> Self {
+        Self(Cell::new(MEMORY_BYTES_MAX.load(Ordering::Relaxed)))
+    }
+}
 
 /// The error of an evaluation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,13 +90,13 @@ impl Budget {
 pub(crate) struct Meter<'b> {
     budget: &'b mut Budget,
     work_left: u64,
-    memory_left: u64,
+    memory: &'b MemoryBudget,
 }
 
 impl<'b> Meter<'b> {
-    pub(crate) const fn new(budget: &'b mut Budget) -> Self {
+    pub(crate) const fn new(budget: &'b mut Budget, memory: &'b MemoryBudget) -> Self {
         let work_left = budget.left.saturating_mul(WORK_PER_COST).saturating_add(WORK_MIN);
-        Self { budget, work_left, memory_left: MEMORY_BYTES_MAX }
+        Self { budget, work_left, memory }
     }
 
     /// Counts cost.
@@ -102,10 +121,10 @@ impl<'b> Meter<'b> {
     }
 
     /// Counts bytes that are about to be allocated, and the work to fill them.
-    pub(crate) const fn allocate(&mut self, bytes: usize) -> Result<(), EvalError> {
-        match self.memory_left.checked_sub(bytes as u64) {
+    pub(crate) fn allocate(&mut self, bytes: usize) -> Result<(), EvalError> {
+        match self.memory.0.get().checked_sub(bytes) {
             Some(left) => {
-                self.memory_left = left;
+                self.memory.0.set(left);
                 self.work(bytes / 64)
             }
             None => self.give_up(),

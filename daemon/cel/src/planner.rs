@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::ast::{self, Comprehension, Expr, Node, Select};
-use crate::budget::{Budget, EvalError, Meter};
+use crate::budget::{Budget, EvalError, MemoryBudget, Meter};
 use crate::interpret;
 use crate::library::cost::Rule;
 use crate::library::{self, pattern};
@@ -337,7 +337,7 @@ impl<'e> Builder<'e> {
 fn calculate(step: Step) -> Result<Step, EvalError> {
     let plan = Plan { root: step, slots: 0, globals: Vec::new() };
     let mut budget = Budget::new(u64::MAX);
-    interpret::run(&plan, &|_: &str| None, &mut Meter::new(&mut budget)).map(Step::Constant)
+    interpret::run(&plan, &|_: &str| None, &mut Meter::new(&mut budget, &MemoryBudget::default())).map(Step::Constant)
 }
 
 fn matcher(name: &str, args: &[Step]) -> Option<Matcher> {

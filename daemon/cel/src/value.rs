@@ -173,7 +173,7 @@ impl<'a> Value<'a> {
 
 impl Meter<'_> {
     /// Counts a list of `length` values that is about to be allocated.
-    pub(crate) const fn allocate_values(&mut self, length: usize) -> Result<(), EvalError> {
+    pub(crate) fn allocate_values(&mut self, length: usize) -> Result<(), EvalError> {
         self.allocate(length.saturating_mul(size_of::<Value<'static>>()))
     }
 }

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_cel::budget::{Budget, EvalError};
+use hanse_cel::budget::{Budget, EvalError, MemoryBudget};
 use hanse_cel::interpret::Variables;
 use hanse_cel::library::authorizer::{request_resource, variable};
 use hanse_cel::value::Value;
@@ -25,6 +25,8 @@ pub(crate) struct Activation<'a> {
     cost: Cell<u64>,
     /// The remaining nesting depth. A variable's expression counts as nested in the expression that uses it.
     depth_left: Cell<usize>,
+    /// Shared by all expressions, because the values of variables stay until the activation ends.
+    pub(crate) memory: MemoryBudget,
 }
 
 /// The request's values in an activation.
@@ -43,7 +45,14 @@ impl<'a> Activation<'a> {
     /// Creates an activation with none of `variables` evaluated yet.
     pub(crate) fn new(props: &'a Props<'a>, variables: &'a [Variable]) -> Self {
         let depth_left = Cell::new(DEPTH_MAX);
-        Self { props, variables, known: RefCell::default(), cost: Cell::new(0), depth_left }
+        Self {
+            props,
+            variables,
+            known: RefCell::default(),
+            cost: Cell::new(0),
+            depth_left,
+            memory: MemoryBudget::default(),
+        }
     }
 
     /// Returns the cost of the variables evaluated since the last call, and resets it.
@@ -81,7 +90,7 @@ impl<'a> Activation<'a> {
         };
         let mut budget = Budget::new(CALL_COST_MAX);
         self.depth_left.set(left);
-        let value = program.evaluate(self, &mut budget);
+        let value = program.evaluate_within(self, &mut budget, &self.memory);
         self.depth_left.set(depth);
         self.cost.set(self.cost.get().saturating_add(CALL_COST_MAX - budget.left()));
         value.map_err(|error| EvalError::other(format!("composited variable {name} fails to evaluate: {error}")))

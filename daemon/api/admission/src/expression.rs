@@ -87,7 +87,7 @@ impl Expression {
             Err(why) => return Ok(Err(format!("compilation error: {why}"))),
         };
         let mut own = Budget::new(CALL_COST_MAX);
-        let value = program.evaluate(activation, &mut own);
+        let value = program.evaluate_within(activation, &mut own, &activation.memory);
         let cost = (CALL_COST_MAX - own.left()).saturating_add(activation.take_cost());
         match budget.checked_sub(cost) {
             Some(left) => *budget = left,

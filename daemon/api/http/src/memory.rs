@@ -24,7 +24,7 @@ pub enum Part {
     Requests = 8,
     /// Open watches.
     Watches = 16,
-    /// Compiled CRDs and their catalogues.
+    /// Compiled CRDs and their catalogues; the values of one evaluation of CEL.
     Definitions = 32,
     /// The history window; the retained events; compiled patterns.
     Window = 64,
@@ -41,6 +41,7 @@ static LIMIT: OnceLock<u64> = OnceLock::new();
 /// Sets the memory limit of the process. Call it before anything is cached; only the first call has an effect.
 pub fn set_limit(bytes: u64) {
     LIMIT.get_or_init(|| bytes);
+    hanse_cel::budget::limit_memory(Part::Definitions.bytes());
 }
 
 impl Part {

@@ -4,7 +4,8 @@ use crate::budget::{EvalError, Meter};
 use crate::value::{Outcome, Value};
 
 /// `optional.of`
-pub(crate) fn of<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
+pub(crate) fn of<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {
+    meter.allocate_values(1)?;
     match args {
         [value] => Ok(Value::some(value.clone())),
         _ => Err(EvalError::no_such_overload()),
@@ -12,7 +13,8 @@ pub(crate) fn of<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
 }
 
 /// `optional.ofNonZeroValue`
-pub(crate) fn of_non_zero<'a>(args: &[Value<'a>], _: &mut Meter<'_>) -> Outcome<'a> {
+pub(crate) fn of_non_zero<'a>(args: &[Value<'a>], meter: &mut Meter<'_>) -> Outcome<'a> {
+    meter.allocate_values(1)?;
     match args {
         [value] if value.is_zero() => Ok(Value::Optional(None)),
         [value] => Ok(Value::some(value.clone())),

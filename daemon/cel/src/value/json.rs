@@ -13,9 +13,9 @@ use super::{Text, Value};
 use crate::budget::EvalError;
 
 /// Limit of nodes that `to_json` creates: values can share subtrees that JSON must repeat.
-const NODES_MAX: usize = 1_000_000;
+const NODES_MAX: usize = 200_000;
 /// Limit of string bytes that `to_json` copies.
-const BYTES_MAX: usize = 32 << 20;
+const BYTES_MAX: usize = 8 << 20;
 /// Limit of the nesting depth of the output of `to_json`.
 const DEPTH_MAX: usize = 256;
 

@@ -99,6 +99,7 @@ impl<'a> List<'a> {
         let length = self.len().checked_add(other.len()).ok_or(EvalError::Cost)?;
         let depth = self.depth().max(other.depth()) + 1;
         if length > COPIED_LENGTH_MAX && depth <= JOIN_DEPTH_MAX {
+            meter.allocate_values(3)?;
             return Ok(Self::Joined(Arc::new(Joined { first: self, second: other, length, depth })));
         }
         meter.allocate_values(length)?;

@@ -278,14 +278,15 @@ fn made(
 
 /// Merges an apply configuration into the object.
 fn configured(value: &Cel<'_>, object: &Value, kind: &Kind) -> Result<Value, String> {
+    // The conversion comes first, because it limits the size of a value whose parts are shared.
+    let Ok(Value::Object(mut configuration)) = value.to_json() else {
+        return Err("unsupported return type from ApplyConfiguration expression".to_owned());
+    };
     let mut wrong = Vec::new();
     check_names(value, "Object", &mut wrong);
     if !wrong.is_empty() {
         return Err(format!("type mismatch: {}", wrong.join("\n")));
     }
-    let Ok(Value::Object(mut configuration)) = value.to_json() else {
-        return Err("unsupported return type from ApplyConfiguration expression".to_owned());
-    };
     for field in ["apiVersion", "kind"] {
         if let Some(own) = object.get(field) {
             configuration.insert(field.to_owned(), own.clone());
@@ -300,6 +301,8 @@ fn patched(value: &Cel<'_>, object: &Value) -> Result<Option<Value>, String> {
     let Cel::List(list) = value else {
         return Err("type mismatch: JSONPatchType.expression should evaluate to array".to_owned());
     };
+    // Limits the size of all operations together: a cheap list can repeat one operation without end.
+    json(value)?;
     let mut operations = Vec::with_capacity(list.len());
     for entry in list.iter() {
         let entry = entry.map_err(|error| error.to_string())?;
@@ -337,19 +340,25 @@ fn operation(entry: &Map<'_>) -> Result<Value, String> {
                 return Err(format!("type mismatch: {}", wrong.join("\n")));
             }
         }
-        let json = value.to_json().map_err(|error| {
-            format!("JSONPath valueExpression evaluated to a type that could not marshal to JSON: {error}")
-        })?;
-        operation.insert("value".to_owned(), json);
+        operation.insert("value".to_owned(), json(&value)?);
     }
     Ok(Value::Object(operation))
 }
+
+fn json(value: &Cel<'_>) -> Result<Value, String> {
+    value.to_json().map_err(|error| {
+        format!("JSONPath valueExpression evaluated to a type that could not marshal to JSON: {error}")
+    })
+}
+
+/// The number of wrong type names that an error lists.
+const WRONG_NAMES_MAX: usize = 10;
 
 /// Checks that each nested object's type is named after its field path. The type checker does not enforce this.
 fn check_names(value: &Cel<'_>, expected: &str, wrong: &mut Vec<String>) {
     match value {
         Cel::Map(Map::Struct(object)) => {
-            if *object.type_name != *expected {
+            if *object.type_name != *expected && wrong.len() < WRONG_NAMES_MAX {
                 wrong.push(format!(
                     "unexpected type name {}, expected {}, which matches field name path from root Object type",
                     quote(&object.type_name),

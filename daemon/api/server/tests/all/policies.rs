@@ -372,6 +372,10 @@ async fn a_mutation_that_is_none_refuses_or_not_as_the_policy_says() {
             wrong("JSONPatch", "[JSONPatch{op: 'remove', path: '/data/absent'}]"),
             "JSON Patch: error in remove for path: '/data/absent': ",
         ),
+        (
+            wrong("JSONPatch", &format!("[[JSONPatch{{op: 'test', path: '/a'}}]]{}[0]", ".map(l, l + l)".repeat(17))),
+            "JSONPath valueExpression evaluated to a type that could not marshal to JSON: the result is too large",
+        ),
     ];
     for (mutation, why) in table {
         for failure_policy in ["Fail", "Ignore"] {
@@ -533,4 +537,18 @@ async fn the_deepest_expressions_that_are_let_in_are_evaluated() {
     }
     let reply = region.post(MAPS, &map("a", &json!({}))).await;
     reply.expect(201);
+}
+
+#[tokio::test]
+async fn the_variables_of_a_policy_share_one_limit_of_memory() {
+    let region = region();
+    // Each has 36 MB, at a cost of 1,200.
+    let expression = "string(object.data.k).replace('x', string(object.data.k))";
+    let variables = ["a", "b"].map(|name| json!({"name": name, "expression": expression}));
+    let spec =
+        json!({"variables": variables, "validations": [{"expression": "variables.a != '' && variables.b != ''"}]});
+    validating(&region, "p", &spec, &json!({})).await;
+    let object = json!({"metadata": {"name": "a"}, "data": {"k": "x".repeat(6_000)}});
+    let message = region.post(MAPS, &object).await.failure(422);
+    assert!(message.contains("variable \"b\" fails to evaluate: operation cancelled"), "{message}");
 }
