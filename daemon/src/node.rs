@@ -9,6 +9,7 @@ use std::sync::Arc;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_http::federation::Federation;
+use hanse_api_http::memory::reserve_call;
 use hanse_api_server::api::Api;
 use hanse_api_server::config::ApiConfig;
 use hanse_api_server::health::Check;
@@ -150,7 +151,7 @@ impl Node {
             agreement: Arc::new(Agreement::new(group.clone())),
             space: dependencies.space,
         };
-        let egress = Arc::new(HttpsEgress::new(config.egress.clone()));
+        let egress = Arc::new(HttpsEgress::new(config.egress.clone()).reserving(|bytes| reserve_call(bytes).is_ok()));
         let sources = Sources::new(&views, Arc::clone(&egress), clock.wall_ms());
         let controller_metrics = Arc::clone(&sources.controller_metrics);
         let runner_metrics = Arc::clone(&sources.runner);

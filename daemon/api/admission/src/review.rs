@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::attributes::Attributes;
+use hanse_api_http::memory::{reserve_call, tree_bytes};
 use hanse_api_http::status::{ApiError, Denial};
 
 /// The AdmissionReview version sent to a webhook.
@@ -213,6 +214,7 @@ fn patch(version: ReviewVersion, mutating: bool, response: &Value) -> Result<Opt
         return Ok(None);
     }
     let decoded = STANDARD.decode(encoded).map_err(|error| mistyped("patch", &format!("base64: {error}")))?;
+    reserve_call(tree_bytes(&decoded)).map_err(|refusal| ResponseError::Patch(refusal.message()))?;
     let patch: Value = hanse_schema::json::parse(&decoded).map_err(ResponseError::Patch)?;
     match (&patch, patch_type) {
         (_, Some(other)) if version == ReviewVersion::V1 && other != "JSONPatch" => {

@@ -24,6 +24,7 @@ use crate::review::{self, ReviewVersion, Verdict, VersionedObjects};
 use crate::warnings::Warnings;
 use hanse_api_egress::Post;
 use hanse_api_egress::endpoint::{Endpoint, EndpointError};
+use hanse_api_http::memory::{reserve_call, tree_bytes};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::stored_object;
 use hanse_api_publication::copy::Origin;
@@ -103,11 +104,15 @@ impl Webhooks {
             return Err(CallError::Refused(ApiError::MethodNotServed));
         };
         let body = review::question(version, &uid, attributes, matched, shown);
+        reserve_call(body.len()).map_err(CallError::Refused)?;
         let (endpoint, cluster) = (Arc::clone(endpoint), cluster.clone());
         let post = Post { endpoint, cluster, body, timeout: webhook.timeout, reports_timeout: true };
         let response = attributes.context.services.egress.post(post).await;
+        // Also after a failure, so that `failurePolicy: Ignore` skips no response for which memory was lacking.
+        reserve_call(response.as_deref().map_or(0, tree_bytes)).map_err(CallError::Refused)?;
         let response = response.map_err(|error| failed(format!("failed to call webhook: {error}")))?;
-        Verdict::read(version, &uid, mutating, &response).map_err(|error| failed(error.to_string()))
+        Verdict::read(version, &uid, mutating, &response)
+            .map_err(|error| reserve_call(0).map_or_else(CallError::Refused, |()| failed(error.to_string())))
     }
 }
 

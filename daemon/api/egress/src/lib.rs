@@ -231,6 +231,7 @@ pub struct HttpsEgress {
     /// The tasks that drive the open connections. Dropping this value aborts them.
     connections: Mutex<JoinSet<()>>,
     measures: Metrics,
+    reserve: fn(usize) -> bool,
 }
 
 impl HttpsEgress {
@@ -247,7 +248,14 @@ impl HttpsEgress {
             system: OnceCell::new(),
             connections: Mutex::default(),
             measures: Metrics::new(),
+            reserve: |_| true,
         }
+    }
+
+    /// Calls `reserve` with the length of each part of a response, in the caller's task. `false` fails the call.
+    #[must_use]
+    pub fn reserving(self, reserve: fn(usize) -> bool) -> Self {
+        Self { reserve, ..self }
     }
 
     /// Writes the call metrics.
@@ -298,13 +306,21 @@ impl HttpsEgress {
     /// Reads the response, and returns the connection to the pool if the whole body was read.
     async fn finish(&self, sender: Sender, response: http::Response<Incoming>, call: &Post) -> Result<Bytes, Fault> {
         let status = response.status();
-        let body = Limited::new(response.into_body(), EGRESS_RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| match error.is::<LengthLimitError>() {
-            true => Fault::TooLarge,
-            false => Fault::Broken(format!("the answer broke off: {error}")),
-        })?;
+        let mut frames = Limited::new(response.into_body(), EGRESS_RESPONSE_BYTES_MAX);
+        let mut body = Vec::new();
+        while let Some(frame) = frames.frame().await {
+            let frame = frame.map_err(|error| match error.is::<LengthLimitError>() {
+                true => Fault::TooLarge,
+                false => Fault::Broken(format!("the answer broke off: {error}")),
+            })?;
+            let data = frame.into_data().unwrap_or_default();
+            if !(self.reserve)(data.len()) {
+                return Err(Fault::Broken("the server has no memory for the answer: try again later".to_owned()));
+            }
+            body.extend_from_slice(&data);
+        }
         self.pool.give_back(call.endpoint.destination(), sender);
-        if status.is_success() { Ok(body.to_bytes()) } else { Err(Fault::Status(status.as_u16())) }
+        if status.is_success() { Ok(body.into()) } else { Err(Fault::Status(status.as_u16())) }
     }
 
     async fn tls(&self, trust: &Trust) -> Result<Arc<ClientConfig>, Fault> {

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::attributes::Attributes;
+use hanse_api_http::memory::{reserve_call, tree_bytes};
 use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
@@ -169,6 +170,7 @@ async fn stored(
     let view = View::new(found.clone(), attributes.context.converter());
     let mut params = Vec::with_capacity(objects.len());
     for object in objects {
+        reserve_call(tree_bytes(&object.text())).map_err(|failure| failure.message())?;
         let value = view.value(&object).await.map_err(|failure| failure.message())?;
         params.push(from_stored(kind, value));
     }

@@ -50,7 +50,8 @@ impl Pool {
     #[must_use]
     pub fn charge(self: &Arc<Self>, user: &Account, workspace: &Account) -> Charge {
         let (pool, user, workspace) = (Arc::clone(self), user.clone(), workspace.clone());
-        Charge(Arc::new(Inner { pool, user, workspace, bytes: AtomicUsize::new(0), body: AtomicUsize::new(0) }))
+        let [bytes, body, calls] = [0; 3].map(AtomicUsize::new);
+        Charge(Arc::new(Inner { pool, user, workspace, bytes, body, calls }))
     }
 
     /// The number of reservations that got 429.
@@ -76,6 +77,8 @@ struct Inner {
     bytes: AtomicUsize,
     /// The part of `bytes` that is for the request's body.
     body: AtomicUsize,
+    /// The sum for calls of webhooks and policies. `bytes` is raised to it.
+    calls: AtomicUsize,
 }
 
 impl Inner {
@@ -165,6 +168,10 @@ impl Charge {
             0 => Ok(()),
             more => self.grow(more),
         }
+    }
+
+    pub(super) fn grow_calls(&self, bytes: usize) -> Result<(), ApiError> {
+        self.grow_to(self.0.calls.fetch_add(bytes, Ordering::Relaxed) + bytes)
     }
 
     pub(super) fn hold(&self, bytes: usize) -> Result<Held, ApiError> {
@@ -298,6 +305,16 @@ mod tests {
         assert_eq!(open().grow(20 * MIB).unwrap_err().code(), 429);
         large.settle(64 * MIB);
         open().grow(64 << 10).unwrap();
+    }
+
+    #[test]
+    fn calls_use_what_is_reserved_and_then_add_up() {
+        let charge = Pool::new(64 * MIB, "requests").charge(&Account::default(), &Account::default());
+        charge.grow(40 * MIB).unwrap();
+        charge.grow_calls(30 * MIB).unwrap();
+        assert_eq!(charge.bytes(), 40 * MIB);
+        assert_eq!(charge.grow_calls(30 * MIB).unwrap_err().code(), 413);
+        assert!(charge.grow_calls(0).is_err(), "what was refused stays in the sum");
     }
 
     #[tokio::test]
