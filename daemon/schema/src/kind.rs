@@ -130,6 +130,12 @@ impl SchemaText {
         Self(schema.to_string().into())
     }
 
+    /// The schema as JSON.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        &self.0
+    }
+
     /// The schema.
     #[must_use]
     pub fn value(&self) -> Value {

@@ -67,6 +67,17 @@ pub fn scope<F: Future>(charge: Option<Charge>, work: F) -> impl Future<Output =
     CHARGE.scope(charge, work)
 }
 
+/// The charge of the current request, for work on another thread or in a stream that outlives the handler.
+#[must_use]
+pub fn charge() -> Option<Charge> {
+    CHARGE.try_with(Clone::clone).ok().flatten()
+}
+
+/// Like [`scope`], for work that does not wait.
+pub fn sync_scope<T>(charge: Option<Charge>, work: impl FnOnce() -> T) -> T {
+    CHARGE.sync_scope(charge, work)
+}
+
 fn charged<T: Default>(act: impl FnOnce(&Charge) -> Result<T, ApiError>) -> Result<T, ApiError> {
     CHARGE.try_with(|charge| charge.as_ref().map(act)).ok().flatten().unwrap_or_else(|| Ok(T::default()))
 }

@@ -23,7 +23,7 @@ use crate::document::{self, Document};
 use document_cache::DocumentCache;
 use group_version::GroupVersion;
 use hanse_api_http::body::{Body, Response};
-use hanse_api_http::memory::Part;
+use hanse_api_http::memory::{self, Part};
 use hanse_api_http::negotiate;
 use hanse_api_http::status::ApiError;
 use hanse_schema::kind::Kind;
@@ -119,7 +119,8 @@ impl OpenApi {
     /// Responds to a GET of one of the documents.
     ///
     /// # Errors
-    /// [`ApiError::NoSuchPath`] for a group or version that is not served, [`ApiError::NotAcceptable`].
+    /// [`ApiError::NoSuchPath`] for a group or version that is not served, [`ApiError::NotAcceptable`]; those of
+    /// [`memory::reserve`].
     pub(crate) fn respond(
         &self,
         place: OpenApiTarget<'_>,
@@ -134,14 +135,14 @@ impl OpenApi {
                 match hash.filter(|hash| !hash.is_empty()) {
                     Some(hash) if hash != group_version.hash => Ok(moved(path, &group_version.hash)),
                     Some(_) => {
-                        let mut response = group_version.document(form).respond(if_none_match);
+                        let mut response = group_version.document(form)?.respond(if_none_match);
                         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(UNTIL_IT_CHANGES));
                         Ok(response)
                     }
-                    None => Ok(group_version.document(form).respond(if_none_match)),
+                    None => Ok(group_version.document(form)?.respond(if_none_match)),
                 }
             }
-            OpenApiTarget::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?).respond(if_none_match)),
+            OpenApiTarget::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?)?.respond(if_none_match)),
         }
     }
 
@@ -172,13 +173,38 @@ impl OpenApi {
         })
     }
 
-    fn v2(&self, form: Encoding) -> Document {
+    fn v2(&self, form: Encoding) -> Result<Document, ApiError> {
         let make = || book::v2(self.chapters.values().map(|group_version| group_version.v2()), self.hash(), form);
+        // One group version at a time is a tree. The text of all is copied once at the end.
+        let bytes = || {
+            let tree = self.chapters.values().map(|group_version| group_version.tree_bytes()).max().unwrap_or(0);
+            tree + 2 * self.chapters.values().map(|group_version| group_version.text_bytes()).sum::<usize>()
+        };
         match &self.v2 {
-            Some(kept) => kept.get(form, make).clone(),
-            None => DOCUMENT_CACHE.get((format!("v2 {}", self.hash()), form), make),
+            Some(kept) => Ok(kept.get(form, make).clone()),
+            None => cached((format!("v2 {}", self.hash()), form), bytes, make),
         }
     }
+}
+
+/// Returns a document with custom kinds. The request that builds it first reserves the memory that `bytes` estimates.
+fn cached(
+    key: (String, Encoding),
+    bytes: impl FnOnce() -> usize,
+    make: impl FnOnce() -> Document,
+) -> Result<Document, ApiError> {
+    if !DOCUMENT_CACHE.has(&key) {
+        let bytes = bytes();
+        memory::reserve(bytes).map_err(|refusal| match refusal {
+            ApiError::TooLarge(_) => ApiError::TooLarge(format!(
+                "building this OpenAPI document needs {} MiB, more memory than this server gives to one request: use a \
+                 client that reads /openapi/v3, install fewer CRDs, or ask the operator for more memory",
+                bytes >> 20
+            )),
+            other => other,
+        })?;
+    }
+    Ok(DOCUMENT_CACHE.get(key, make))
 }
 
 /// The cache of documents with custom kinds, keyed by hash. Equal hashes mean equal documents.

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::{Catalogue, CustomKind};
 use crate::{discovery, openapi};
 use hanse_api_http::body::Response;
+use hanse_api_http::memory::{self, Account, Pool};
 
 const ALL: &[Verb] = &[
     Verb::Create,
@@ -235,4 +236,19 @@ fn v2_holds_built_in_and_custom_kinds() {
     let (cats, dogs) = (defined("a.io", "v1", "cats", 1), defined("a.io", "v1", "dogs", 1));
     assert_eq!(tag(&[cats.clone(), dogs.clone()]), tag(&[dogs, cats.clone()]));
     assert_ne!(tag(&[cats]), tag(&[]));
+}
+
+#[test]
+fn the_request_that_builds_a_document_needs_the_memory_for_it() {
+    let kinds: Vec<CustomKind> = (0..8).map(|number| defined("many.io", "v1", &format!("k{number}s"), 1)).collect();
+    let catalogue = Catalogue::new(&kinds);
+    let within = |pool_bytes: usize, place: openapi::OpenApiTarget<'_>| {
+        let charge = Pool::new(pool_bytes, "requests").charge(&Account::default(), &Account::default());
+        memory::sync_scope(Some(charge), || catalogue.openapi(place, None, None).err().map(|refusal| refusal.code()))
+    };
+    let v3 = openapi::OpenApiTarget::Document("apis/many.io/v1", None);
+    assert_eq!(within(1 << 20, openapi::OpenApiTarget::V2), Some(413));
+    assert_eq!(within(1 << 20, v3), Some(413));
+    assert_eq!(within(8 << 20, v3), None);
+    assert_eq!(within(1 << 20, v3), None, "the document is cached");
 }

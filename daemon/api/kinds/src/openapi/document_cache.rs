@@ -34,6 +34,11 @@ impl<K: Hash + Eq + Clone> DocumentCache<K> {
         Self { bytes_max, places: Mutex::new(Entries { by_key: HashMap::new(), count: 0, bytes: 0 }) }
     }
 
+    /// Whether the document is kept or being built.
+    pub(super) fn has(&self, key: &K) -> bool {
+        self.locked().by_key.contains_key(key)
+    }
+
     /// Returns the document for this key, and builds it on a miss.
     pub(super) fn get(&self, key: K, make: impl FnOnce() -> Document) -> Document {
         let slot = {

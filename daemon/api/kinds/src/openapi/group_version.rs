@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_schema::kind::Kind;
+use hanse_schema::kind::{Kind, Shape};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::openapi::{self, group_versions, v2::Share};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{DOCUMENT_CACHE, Encoding, StaticDocuments, book, hex};
+use super::{Encoding, StaticDocuments, book, cached, hex};
 use crate::document::Document;
 use crate::openapi::CustomKind;
+use hanse_api_http::memory;
+use hanse_api_http::status::ApiError;
 
 /// One group and version.
 #[derive(Debug)]
@@ -81,12 +83,24 @@ impl GroupVersion {
     }
 
     /// The v3 document. It has the same hash in every encoding.
-    pub(super) fn document(&self, form: Encoding) -> Document {
+    pub(super) fn document(&self, form: Encoding) -> Result<Document, ApiError> {
         match &self.source {
-            Source::Kept(kept) => kept.get(form, || self.made(form)).clone(),
-            Source::DocumentCache => DOCUMENT_CACHE.get((self.hash.clone(), form), || self.made(form)),
-            Source::Outline(document) => book::v3(document, &self.hash, form),
+            Source::Kept(kept) => Ok(kept.get(form, || self.made(form)).clone()),
+            Source::DocumentCache => {
+                cached((self.hash.clone(), form), || self.tree_bytes() + self.text_bytes(), || self.made(form))
+            }
+            Source::Outline(document) => Ok(book::v3(document, &self.hash, form)),
         }
+    }
+
+    /// An estimate of the memory of the document as a tree of values.
+    pub(super) fn tree_bytes(&self) -> usize {
+        self.kinds.iter().map(|kind| OPERATIONS_TREE_BYTES + memory::tree_bytes(custom_schema(kind))).sum()
+    }
+
+    /// An estimate of the length of the encoded document.
+    pub(super) fn text_bytes(&self) -> usize {
+        self.kinds.iter().map(|kind| OPERATIONS_TEXT_BYTES + custom_schema(kind).len()).sum()
     }
 
     /// This group version's contribution to the v2 document.
@@ -101,6 +115,18 @@ impl GroupVersion {
         book::v3(&document.unwrap_or_default(), &self.hash, form)
     }
 }
+
+/// The JSON of a CRD's schema; empty for a built-in kind.
+fn custom_schema(kind: &Kind) -> &[u8] {
+    match &kind.shape {
+        Shape::Structural(custom) => custom.document.text().as_bytes(),
+        Shape::Typed(_) => &[],
+    }
+}
+
+/// The operations of one kind, about 700 values, as a tree and as text.
+const OPERATIONS_TREE_BYTES: usize = 144 << 10;
+const OPERATIONS_TEXT_BYTES: usize = 20 << 10;
 
 /// The served names, verbs and subresources of a kind, as hash input. The CRD's digest is not enough: a CRD that is
 /// being deleted serves less.
@@ -126,7 +152,9 @@ mod tests {
     #[test]
     fn the_digest_is_that_of_the_built_in_documents() {
         let mut digest = Sha256::new();
-        built_in().values().for_each(|group_version| digest.update(group_version.document(Encoding::Json).bytes()));
+        built_in()
+            .values()
+            .for_each(|group_version| digest.update(group_version.document(Encoding::Json).unwrap().bytes()));
         assert_eq!(
             hex(&digest.finalize()),
             BUILT_IN_DIGEST,

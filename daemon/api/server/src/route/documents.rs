@@ -16,6 +16,7 @@ use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::federation::{Purpose, moving};
+use hanse_api_http::memory;
 use hanse_api_http::request::{ADMIN_CLUSTER, DiscoveryPath, OpenApiPath, RequestKind};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::response::json_page;
@@ -97,7 +98,8 @@ async fn described(
         };
         catalogue.openapi(place, accept.as_deref(), known.as_deref())
     };
-    let done = tokio::task::spawn_blocking(work).await;
+    let charge = memory::charge();
+    let done = tokio::task::spawn_blocking(move || memory::sync_scope(charge, work)).await;
     done.unwrap_or_else(|_| Err(ApiError::Internal("an OpenAPI document could not be made".to_owned())))
 }
 
