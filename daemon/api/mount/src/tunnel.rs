@@ -26,6 +26,8 @@ use hanse_api_http::body::{Body, BodyError, Duplex, Response};
 const IDLE_CONNECTIONS_MAX: usize = 256;
 /// With fewer idle connections, the tunnel asks the agent for another, so that a request rarely waits for a handshake.
 const SPARE_CONNECTIONS: usize = 2;
+/// The read buffer of a data connection, which also limits the headers of a response.
+const BUFFER_BYTES_MAX: usize = 32 << 10;
 /// The number of times that a request asks for a connection, and the timeout of each attempt.
 const DIALS_MAX: usize = 4;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -89,7 +91,9 @@ impl Tunnel {
     pub fn data(self: Arc<Self>) -> Body {
         let gone = self.gone();
         let serve = |connection| async move {
-            let Ok((sender, driver)) = http1::handshake(TokioIo::new(connection)).await else { return };
+            let mut builder = http1::Builder::new();
+            builder.max_buf_size(BUFFER_BYTES_MAX);
+            let Ok((sender, driver)) = builder.handshake(TokioIo::new(connection)).await else { return };
             self.give_back(sender);
             drop(driver.with_upgrades().await);
         };

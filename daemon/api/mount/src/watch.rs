@@ -7,6 +7,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http_body_util::BodyExt;
 
 use hanse_api_http::body::{Body, BodyError, Response};
+use hanse_api_http::memory::{self, Charge, Held};
 
 /// The limit of client-go's decoder (k8s.io/apimachinery/pkg/runtime/serializer/streaming). A longer event ends the
 /// watch.
@@ -29,12 +30,32 @@ pub fn whole_events(response: Response) -> Response {
         Some(media) if media.as_bytes().starts_with(b"application/vnd.kubernetes.protobuf") => Framing::Lengths,
         _ => Framing::Unknown,
     };
+    let partial = PartialEvent { bytes: BytesMut::new(), charge: memory::charge(), reserved: Held::default() };
     response.map(|body| {
-        let events = body.into_data_stream().scan(BytesMut::new(), move |held, chunk| {
-            std::future::ready(chunk.ok().and_then(|chunk| complete(framing, held, &chunk)).map(Ok::<_, BodyError>))
+        let events = body.into_data_stream().scan(partial, move |partial, chunk| {
+            std::future::ready(chunk.ok().and_then(|chunk| partial.extend(framing, &chunk)).map(Ok::<_, BodyError>))
         });
         Body::stream(events.try_filter(|events| std::future::ready(!events.is_empty())))
     })
+}
+
+/// The start of an event, which counts for the memory of its request.
+struct PartialEvent {
+    bytes: BytesMut,
+    charge: Option<Charge>,
+    reserved: Held,
+}
+
+impl PartialEvent {
+    /// As [`complete`]. `None` also if the user or the workspace has no memory for the rest.
+    fn extend(&mut self, framing: Framing, chunk: &[u8]) -> Option<Bytes> {
+        let events = complete(framing, &mut self.bytes, chunk)?;
+        if let Some(charge) = &self.charge {
+            drop(std::mem::take(&mut self.reserved));
+            self.reserved = charge.hold(self.bytes.len()).ok()?;
+        }
+        Some(events)
+    }
 }
 
 /// Returns the events that the chunk completes, and buffers the rest in `held`.
@@ -50,15 +71,33 @@ fn complete(framing: Framing, held: &mut BytesMut, chunk: &[u8]) -> Option<Bytes
         Framing::Lengths => std::iter::successors(Some(0), next).last()?,
         Framing::Unknown => held.len(),
     };
-    let events = if end == held.len() { std::mem::take(held) } else { held.split_to(end) };
+    let mut events = BytesMut::new();
+    if end > 0 {
+        // The rest is copied, so that it does not keep the buffer of a large event alive.
+        let rest = BytesMut::from(&held[end..]);
+        events = std::mem::replace(held, rest);
+        events.truncate(end);
+    }
     (held.len() <= EVENT_BYTES_MAX).then(|| events.freeze())
 }
 
 #[cfg(test)]
 mod tests {
+    use hanse_api_http::memory::{Account, Pool};
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn an_event_counts_for_its_user_until_it_is_complete() {
+        let user = Account::default();
+        let charge = Some(Pool::new(1 << 20, "requests").charge(&user, &Account::default()));
+        let mut partial = PartialEvent { bytes: BytesMut::new(), charge, reserved: Held::default() };
+        partial.extend(Framing::Lines, b"first").unwrap();
+        assert_eq!(user.bytes(), 5);
+        assert_eq!(partial.extend(Framing::Lines, b"\nse").unwrap(), "first\n");
+        assert_eq!(user.bytes(), 2);
+    }
 
     proptest! {
         #[test]

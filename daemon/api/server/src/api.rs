@@ -364,7 +364,9 @@ impl Api {
         mut authenticated: AuthenticatedRequest<'_>,
         info: &mut RequestInfo,
     ) -> Result<Response, ApiError> {
-        let sender = (!Class::is_exempt(&authenticated)).then(|| Arc::clone(&authenticated.user));
+        let is_mounted =
+            matches!(authenticated.request.kind, RequestKind::Mounted) && !authenticated.user.is_administrator();
+        let sender = (is_mounted || !Class::is_exempt(&authenticated)).then(|| Arc::clone(&authenticated.user));
         let permit = route::authorization::authorize(&self.services, &mut authenticated).await;
         if let Some(record) = &mut info.record {
             record.authorized(&self.services, &permit, &authenticated.user);
@@ -378,6 +380,7 @@ impl Api {
         let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target()));
         let work = std::pin::pin!(self.perform(authenticated, permit, info));
         match class {
+            Some(class) if is_mounted => self.fairness.run_mounted(&class, work).await,
             Some(class) => self.fairness.run(&class, work).await,
             None => work.await,
         }

@@ -157,6 +157,23 @@ impl Fairness {
         })
     }
 
+    /// Runs a request to a mounted cluster. It takes memory like any other, but no permit, because it may stay open.
+    ///
+    /// # Errors
+    /// 429 before the work has started, or the work's own error.
+    pub(crate) async fn run_mounted(
+        &self,
+        class: &Class<'_>,
+        work: impl Future<Output = Result<Response, ApiError>>,
+    ) -> Result<Response, ApiError> {
+        let Some(pools) = &self.pools else { return work.await };
+        let (user, workspace, _) = self.flows.of(class, &self.shares);
+        let buffers = pools.admit_mounted(&user, &workspace)?;
+        let response = memory::scope(Some(pools.request(&user, &workspace)), work).await?;
+        let unread = pools.request(&user, &workspace);
+        Ok(response.map(|stream| unread.paced(stream, 0, false).holding((buffers, user, workspace))))
+    }
+
     pub(crate) fn write_metrics(&self, out: &mut Exposition) {
         out.histogram(&WAITS, &[], &self.waits.observed());
         for (why, counter) in ["queue-full", "timed-out", "watches"].iter().zip(&self.refused) {

@@ -174,7 +174,11 @@ impl Charge {
         self.grow_to(self.0.calls.fetch_add(bytes, Ordering::Relaxed) + bytes)
     }
 
-    pub(super) fn hold(&self, bytes: usize) -> Result<Held, ApiError> {
+    /// Takes bytes until the result is dropped, at most as many as a request may hold.
+    ///
+    /// # Errors
+    /// 429: the user or the workspace has its share.
+    pub fn hold(&self, bytes: usize) -> Result<Held, ApiError> {
         let bytes = bytes.min(self.bytes_max().saturating_sub(self.bytes()));
         if bytes > 0 {
             self.grow(bytes)?;

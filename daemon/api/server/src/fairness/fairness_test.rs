@@ -98,3 +98,21 @@ async fn a_flood_is_paced_only_beside_another_workspace() {
         assert_eq!(began.elapsed().as_secs(), expected_s);
     }
 }
+
+#[tokio::test]
+async fn requests_to_a_mount_count_for_their_bodies_and_while_they_are_open() {
+    let (fairness, sender) = (fairness("{}").within(Some(64 << 20)), &User::default());
+    let cluster = Some(ClusterId::new("a").unwrap());
+    let class = Class { level: Level::Ordinary, cluster, sender, is_lease: false, is_watch: false };
+    let open = |body_bytes: usize| {
+        let work = async move {
+            memory::reserve(body_bytes).map(|()| Response::new(Body::stream(futures_util::stream::pending())))
+        };
+        fairness.run_mounted(&class, work).now_or_never().unwrap()
+    };
+    assert_eq!(open(7 << 20).unwrap_err().code(), 413);
+    let held: Vec<Response> = std::iter::from_fn(|| open(0).ok()).take(100).collect();
+    assert!((40..46).contains(&held.len()), "{}", held.len());
+    drop(held);
+    open(0).unwrap();
+}

@@ -27,7 +27,7 @@ impl Pools {
         let (charge, bytes) = if class.is_watch {
             (self.watches.charge(&user.watch_memory, &workspace.watch_memory), WATCH_BYTES)
         } else {
-            (self.requests.charge(&user.request_memory, &workspace.request_memory), REQUEST_BYTES)
+            (self.request(user, workspace), REQUEST_BYTES)
         };
         charge.grow(bytes).map(|()| charge)
     }
@@ -44,11 +44,22 @@ impl Pools {
             response.extensions_mut().insert(charge);
             return response;
         }
-        let unread = self.requests.charge(&user.request_memory, &workspace.request_memory);
+        let unread = self.request(user, workspace);
         let upstream = if class.level == Level::Forwarded { LINK_BYTES } else { 0 };
         // Only a watch keeps its charge: a stream that counted against its own pace could wait for itself.
         let kept = class.is_watch.then_some(charge);
         response.map(|stream| unread.paced(stream, upstream, class.is_watch).holding(kept))
+    }
+
+    /// Opens an empty charge in the pool of requests.
+    pub(super) fn request(&self, user: &Flow, workspace: &Flow) -> Charge {
+        self.requests.charge(&user.request_memory, &workspace.request_memory)
+    }
+
+    /// Reserves the buffers of a request to a mounted cluster. Any of these may stay open, so they count as watches.
+    pub(super) fn admit_mounted(&self, user: &Flow, workspace: &Flow) -> Result<Charge, ApiError> {
+        let charge = self.watches.charge(&user.watch_memory, &workspace.watch_memory);
+        charge.grow(MOUNTED_BYTES).map(|()| charge)
     }
 
     pub(super) fn refusals(&self) -> u64 {
@@ -60,5 +71,7 @@ impl Pools {
 const REQUEST_BYTES: usize = 32 << 10;
 /// An idle watch.
 const WATCH_BYTES: usize = 12 << 10;
+/// An idle request to a mounted cluster, with its connection to the agent.
+const MOUNTED_BYTES: usize = 32 << 10;
 /// What the link from another region buffers for a response that is not read: the window of a stream.
 const LINK_BYTES: usize = 1 << 20;
