@@ -220,7 +220,8 @@ pub fn charge_body(mut response: Response) -> Response {
 }
 
 /// The length of a body that is not a stream.
-pub(crate) fn length(body: &Body) -> usize {
+#[must_use]
+pub fn length(body: &Body) -> usize {
     usize::try_from(http_body::Body::size_hint(body).lower()).unwrap_or(usize::MAX)
 }
 

@@ -20,6 +20,7 @@ use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_http::body::Response;
 use hanse_api_http::limits::{AUDIT_ID_BYTES_MAX, LINES_PER_SECOND_MAX, SLOW_REQUEST};
+use hanse_api_http::memory::Charge;
 use hanse_api_http::status::ApiError;
 
 /// Information collected about a request while it is handled.
@@ -35,6 +36,8 @@ pub(crate) struct RequestInfo {
     pub(crate) passage: Passage,
     /// The workspace that the request counts for, once authorized.
     pub(crate) attribution: Option<Attribution>,
+    /// Counts the response of a failed request until the client has read it.
+    pub(crate) failure_charge: Option<Charge>,
 }
 
 impl RequestInfo {
@@ -47,7 +50,16 @@ impl RequestInfo {
             warnings: RefusalWarnings::default(),
             passage: Passage::default(),
             attribution: None,
+            failure_charge: None,
         }
+    }
+
+    /// Adds the request's warnings and its charge to the response for an error.
+    pub(crate) fn failed(&self, mut response: Response) -> Response {
+        if let Some(charge) = &self.failure_charge {
+            response.extensions_mut().insert(charge.clone());
+        }
+        self.warnings.attached_to(response)
     }
 
     /// Completes the audit event.

@@ -215,11 +215,7 @@ impl Api {
         let head_only = parts.method == http::Method::HEAD;
         let response = self.attempt(parts, body, certificate, info).await;
         let mut response = info.audited(response).unwrap_or_else(|failure| {
-            info.warnings.attached_to(response::failure(
-                &failure,
-                accept.as_ref().map(http::HeaderValue::as_bytes),
-                pretty,
-            ))
+            info.failed(response::failure(&failure, accept.as_ref().map(http::HeaderValue::as_bytes), pretty))
         });
         response::finish(&mut response);
         if head_only {
@@ -257,7 +253,7 @@ impl Api {
             let accept = accept.as_ref().map(String::as_bytes);
             let response = info
                 .audited(response)
-                .unwrap_or_else(|failure| info.warnings.attached_to(response::failure(&failure, accept, false)));
+                .unwrap_or_else(|failure| info.failed(response::failure(&failure, accept, false)));
             let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             let (method, path, info, origin) = (&method, path.as_str(), &info, Origin::Daemon);
             self.note(&CompletedRequest { origin, method, path, info, code, took });
@@ -378,12 +374,18 @@ impl Api {
             info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
         }
         let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target()));
-        let work = std::pin::pin!(self.perform(authenticated, permit, info));
-        match class {
-            Some(class) if is_mounted => self.fairness.run_mounted(&class, work).await,
-            Some(class) => self.fairness.run(&class, work).await,
-            None => work.await,
+        let response = {
+            let work = std::pin::pin!(self.perform(authenticated, permit, info));
+            match &class {
+                Some(class) if is_mounted => self.fairness.run_mounted(class, work).await,
+                Some(class) => self.fairness.run(class, work).await,
+                None => work.await,
+            }
+        };
+        if response.is_err() {
+            info.failure_charge = class.and_then(|class| self.fairness.failure_charge(&class));
         }
+        response
     }
 
     /// Serves the pages about the server itself, and routes everything else.

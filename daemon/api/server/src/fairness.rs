@@ -174,6 +174,13 @@ impl Fairness {
         Ok(response.map(|stream| unread.paced(stream, 0, false).holding((buffers, user, workspace))))
     }
 
+    /// Opens a charge for the response to a failed request. A message can quote the whole body.
+    pub(crate) fn failure_charge(&self, class: &Class<'_>) -> Option<memory::Charge> {
+        let pools = self.pools.as_ref()?;
+        let (user, workspace, _) = self.flows.of(class, &self.shares);
+        Some(pools.request(&user, &workspace))
+    }
+
     pub(crate) fn write_metrics(&self, out: &mut Exposition) {
         out.histogram(&WAITS, &[], &self.waits.observed());
         for (why, counter) in ["queue-full", "timed-out", "watches"].iter().zip(&self.refused) {

@@ -14,6 +14,7 @@ use hanse_api_export::system;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::moving;
 use hanse_api_http::limits::REVISION_TIMEOUT;
+use hanse_api_http::memory;
 use hanse_api_http::query::RequestedRevision;
 use hanse_api_http::status::ApiError;
 
@@ -27,7 +28,10 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Response, ApiError> {
         return form.object(StatusCode::OK, &default_role::instead(call, name)?.to_string().into());
     };
     call.expect_visible(&key, object)?;
-    form.object(StatusCode::OK, &call.view.bytes(object).await?)
+    let response = form.object(StatusCode::OK, &call.view.bytes(object).await?)?;
+    // Indentation and defaults can multiply the size. The response is kept only if its user has room for that.
+    drop(memory::hold(|| memory::length(response.body()).saturating_sub(2 * object.size()))?);
+    Ok(response)
 }
 
 /// The state that serves a read with this `resourceVersion`.

@@ -148,3 +148,20 @@ async fn a_small_patch_costs_the_object_that_it_makes() {
     drop(held);
     region.send(&line, &headers, patch).await.expect(200);
 }
+
+#[tokio::test]
+async fn unread_errors_count_for_their_user() {
+    let region = small_region().await;
+    region.post(MAPS, &large("text")).await.expect(201);
+    // The error quotes the patched object.
+    let headers = [ALICE, ("content-type", "application/merge-patch+json")];
+    let (mut codes, mut held) = (Vec::new(), Vec::new());
+    for _ in 0..5 {
+        let patch = request(&format!("PATCH {MAPS}/text"), &headers, r#"{"data":{"a":1}}"#);
+        let response = region.api.respond(patch, None).await;
+        codes.push(response.status().as_u16());
+        held.push(response);
+    }
+    assert_eq!((codes[0], codes[4]), (422, 429));
+    drop(held);
+}
