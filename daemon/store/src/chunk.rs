@@ -150,7 +150,7 @@ struct ChunkIndex {
 impl Pool {
     /// The skeleton-based body of an object that every workspace has; `None` for other objects.
     fn filled(&self, key: &Key, bytes: &[u8]) -> Option<Body> {
-        if !skeleton::is_repeated(key) {
+        if !skeleton::is_repeated(key, bytes.len() >= CUT_BYTES_MIN) {
             return None;
         }
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -275,8 +275,12 @@ const GEAR: [u64; 256] = {
 #[cfg(test)]
 mod tests {
     use super::{Body, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CUT_BYTES_MIN, Cuts, Pool, SWEEP_CHUNKS_MIN};
+    use crate::key::Key;
+    use crate::workspace::WORKSPACES;
     use bytes::Bytes;
+    use hanse_base::id::ClusterId;
     use proptest::prelude::{any, proptest};
+    use std::sync::Weak;
 
     /// Text that repeats itself as schemas do, but not exactly.
     fn text(seed: u64, bytes: usize) -> Vec<u8> {
@@ -329,6 +333,19 @@ mod tests {
             drop(pool.cut(&text(number, CUT_BYTES_MIN)).unwrap());
         }
         assert!(pool.0.lock().unwrap().chunks.len() <= SWEEP_CHUNKS_MIN + 64);
+    }
+
+    #[test]
+    fn the_versions_of_a_large_workspace_and_its_deletion_share_their_chunks() {
+        let (pool, annotations) = (Pool::default(), text(7, 100_000));
+        let key = Key::new(WORKSPACES, &ClusterId::new("root").unwrap(), "", "large").unwrap();
+        let version = |phase: &str| [&annotations, phase.as_bytes()].concat();
+        let bodies = [pool.shared(&key, &version("Ready")), pool.shared(&key, &version("Deleting"))];
+        let farewell = pool.cut(&version("Deleting"));
+        let known = pool.0.lock().unwrap();
+        let held: usize = known.chunks.values().filter_map(Weak::upgrade).map(|chunk| chunk.0.len()).sum();
+        assert!((100_000..110_000).contains(&held), "{held}");
+        drop((bodies, farewell));
     }
 
     #[test]

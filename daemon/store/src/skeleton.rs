@@ -27,15 +27,18 @@ const BEFORE_VALUES: [&[u8]; 13] = [
 ];
 
 /// Whether the server creates an object like this one in every workspace, or in every consumer of an export.
-pub(crate) fn is_repeated(key: &Key) -> bool {
+///
+/// A large Workspace, for example, is a tenant's own text. Each of its versions would have a skeleton to itself, whereas
+/// they share their chunks.
+pub(crate) fn is_repeated(key: &Key, is_large: bool) -> bool {
     let resource = key.resource();
     match resource.strip_prefix(COPY_PREFIX).unwrap_or(resource) {
         "configmaps" => key.name() == "kube-root-ca.crt",
+        "apibindings.apis.kcp.io" => true,
+        _ if is_large => false,
         "serviceaccounts" => key.name() == "default",
         "clusterrolebindings.rbac.authorization.k8s.io" => key.name() == "workspace-admin",
-        resource => {
-            matches!(resource, WORKSPACES | "namespaces" | "logicalclusters.core.kcp.io" | "apibindings.apis.kcp.io")
-        }
+        resource => matches!(resource, WORKSPACES | "namespaces" | "logicalclusters.core.kcp.io"),
     }
 }
 
