@@ -227,7 +227,8 @@ impl State {
     /// Commits the pending rows to the group's own documents. Returns whether the documents changed. Every replica
     /// calls it once per log entry.
     pub(crate) fn commit(&mut self) -> bool {
-        let changes = self.own.commit();
+        let is_compact = self.format >= format::WITH_COMPACT_DOCUMENTS;
+        let changes = if is_compact { self.own.commit_compactly() } else { self.own.commit() };
         self.tree.share(&changes);
         std::mem::take(&mut self.restarted) || !changes.is_empty()
     }

@@ -277,8 +277,18 @@ impl Document {
     /// function of the changes.
     #[must_use]
     pub fn is_long(&self) -> bool {
-        self.history_bytes > HISTORY_FACTOR_MAX * (self.live_bytes + REGISTER_BYTES * self.live) + HISTORY_BYTES_MIN
+        self.history_bytes > HISTORY_FACTOR_MAX * self.restated_bytes() + HISTORY_BYTES_MIN
             || self.operations > u32::MAX / 2
+    }
+
+    /// Like [`Self::is_long`], with a limit that a large document reaches much earlier.
+    pub(crate) fn is_wasteful(&self) -> bool {
+        self.history_bytes > self.restated_bytes() * 3 / 2 + WASTE_BYTES_MIN
+    }
+
+    /// The history that a restart would leave, nearly.
+    fn restated_bytes(&self) -> usize {
+        self.live_bytes + REGISTER_BYTES * self.live
     }
 
     /// The committed row of a workspace.
@@ -577,6 +587,8 @@ const HISTORY_FACTOR_MAX: usize = 4;
 const REGISTER_BYTES: usize = 40;
 /// A document with less history is never restarted.
 const HISTORY_BYTES_MIN: usize = 64 * 1024;
+/// A document is not wasteful with less superseded history. It spares documents of ordinary rows frequent restarts.
+const WASTE_BYTES_MIN: usize = 2 * 1024 * 1024;
 
 #[cfg(test)]
 mod document_test;

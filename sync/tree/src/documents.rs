@@ -145,6 +145,21 @@ impl Documents {
         changes
     }
 
+    /// As [`Self::commit`], and also restarts a written document whose superseded rows take more than half the bytes of
+    /// its rows, and 2 MiB. Every region holds that history, and no budget counts it.
+    pub fn commit_compactly(&mut self) -> Vec<NewChange> {
+        let mut changes = self.commit();
+        let written: BTreeSet<u32> = changes.iter().map(|change| change.document.ordinal).collect();
+        for ordinal in written {
+            if let Some(document) = self.current.get(&ordinal).filter(|document| document.is_wasteful()) {
+                let generation = document.id().generation.saturating_add(1);
+                changes.retain(|change| change.document.ordinal != ordinal);
+                self.restart(ordinal, generation, &mut changes);
+            }
+        }
+        changes
+    }
+
     /// Restarts every document with a generation above all those in the cursors. The owner calls it after losing
     /// committed changes, as in a restore from a backup, so that copies that hold those changes can follow again.
     /// Documents that only the cursors know are created empty.
@@ -418,7 +433,7 @@ impl Documents {
         self.incoming.remove(&ordinal);
         merged.rows.extend(
             document
-                .rows()
+                .shared_rows()
                 .filter(|row| before.as_ref().and_then(|before| before.value(&row.id)) != document.value(&row.id)),
         );
         Ok(merged)

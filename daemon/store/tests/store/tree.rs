@@ -1,14 +1,16 @@
 //! Groups hear of each other's workspaces.
 
 use bytes::Bytes;
-use hanse_store::txn::{Operation, Refusal};
+use hanse_store::machine::Machine;
+use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
+use hanse_tree::batch::ChangeLog;
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::Documents;
 use hanse_tree::row::Row;
 
 use crate::rig::{
-    create, deliver, done, group, id, key, machine, missing, names, refused, rename, revision, snapshot, txn, update,
-    workspace,
+    create, deliver, done, group, id, key, machine, missing, names, raised, refused, rename, revision, snapshot, txn,
+    update, workspace,
 };
 
 #[test]
@@ -110,7 +112,7 @@ fn changes_that_are_held_are_skipped_and_those_that_are_broken_refused() {
     let before = snapshot(&eu);
     done(&mut eu, first.clone());
     assert!(snapshot(&eu) == before);
-    let bytes = |txn: &hanse_store::txn::Txn| match &txn.operations[0] {
+    let bytes = |txn: &Txn| match &txn.operations[0] {
         Operation::MergeChanges { changes, .. } => changes[0].clone(),
         _ => unreachable!(),
     };
@@ -168,7 +170,7 @@ fn a_hostile_row_spoils_nobody_elses() {
 #[test]
 fn the_content_of_a_row_is_held_once_and_keeps_no_older_generation() {
     let mut eu = machine("eu");
-    let is_shared = |machine: &hanse_store::machine::Machine, workspace: &str| {
+    let is_shared = |machine: &Machine, workspace: &str| {
         let content = machine.state().tree().get(&id(workspace)).unwrap().row.content.as_ptr();
         let changes = machine.state().changes().changes_after(&Default::default(), usize::MAX, usize::MAX).changes;
         changes.iter().any(|change| change.bytes.as_ptr_range().contains(&content))
@@ -183,4 +185,37 @@ fn the_content_of_a_row_is_held_once_and_keeps_no_older_generation() {
     let bytes = snapshot(&eu);
     eu.restore(&mut bytes.as_slice()).unwrap();
     assert!(is_shared(&eu, "quiet") && is_shared(&eu, "busy"));
+}
+
+#[test]
+fn superseded_large_rows_are_bounded_and_deleted_ones_are_freed_in_every_region() {
+    const ROWS: usize = 8;
+    const ROW_BYTES: usize = 200_000;
+    // Checking the whole state after each step would take seconds.
+    let submit = |machine: &mut Machine, txns: Vec<Txn>| {
+        let outcomes = machine.apply_batch(&txns.iter().map(Txn::encode).collect::<Vec<_>>());
+        assert!(outcomes.iter().all(|outcome| matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }))));
+    };
+    let bytes = |log: ChangeLog| -> usize {
+        let changes = log.changes_after(&Default::default(), usize::MAX, usize::MAX).changes;
+        changes.iter().map(|change| change.bytes.len()).sum()
+    };
+    let [mut eu, mut us] = ["eu", "us"].map(raised);
+    let mut step = |operations: Vec<Operation>| {
+        submit(&mut eu, vec![txn(operations)]);
+        let merges = missing(&eu, &us);
+        submit(&mut us, merges);
+        bytes(eu.state().changes()).max(bytes(us.state().copy_of(&group("eu"))))
+    };
+    let (all, text) = ((0..ROWS).map(|number| format!("w{number}")), "x".repeat(ROW_BYTES));
+    step(all.clone().map(|name| create(&name, "root", &name)).collect());
+    for (version, deleting) in [(1, false), (2, false), (3, true)] {
+        let held = step(all.clone().map(|name| update(&name, version, &text, deleting)).collect());
+        assert!(held < ROWS * ROW_BYTES * 3 / 2 + (2 << 20), "{held} bytes after version {version}");
+    }
+    let finish = |name: String| {
+        [Operation::Delete(key("namespaces", &name, "", "default")), Operation::FinishWorkspace { id: id(&name) }]
+    };
+    assert!(step(all.flat_map(finish).collect()) < 1_000);
+    assert_eq!(eu.state().tree_digest(), us.state().tree_digest());
 }
