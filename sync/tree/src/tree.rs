@@ -2,7 +2,7 @@
 
 mod update;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, LazyLock};
 
@@ -31,8 +31,10 @@ pub struct Tree {
     nodes: OrdMap<ClusterId, Arc<Entry>>,
     /// The bids that decide which node holds which name.
     bids: Bids,
-    /// `(parent, child)` for each placement of each winning row, whether it counts or not.
-    mentions: OrdSet<(ClusterId, ClusterId)>,
+    /// How many placements of winning rows name each parent, whether they count or not.
+    mentions: OrdMap<ClusterId, usize>,
+    /// `(parent, child)` for each deleted node that has a parent. The bids name the live children.
+    tombstones: OrdSet<(ClusterId, ClusterId)>,
     /// Placements that are not the first of their node, or have no effect: only these make the order matter.
     moves: OrdSet<Key>,
     /// The highest lamport of all rows.
@@ -214,13 +216,14 @@ impl Tree {
     /// # Panics
     /// An invariant does not hold.
     pub fn check(&self) {
-        let (mut bids, mut mentions, mut moves) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let mut names = BTreeSet::new();
+        let (mut bids, mut mentions, mut moves) = (BTreeSet::new(), BTreeMap::new(), BTreeSet::new());
+        let (mut names, mut tombstones) = (BTreeSet::new(), BTreeSet::new());
         for (id, entry) in &self.nodes {
             let node = &entry.node;
             assert_eq!(node.row.id, *id, "a node stands under its id");
             assert!(self.ancestors(id).take(self.nodes.len() + 1).count() <= self.nodes.len(), "{id} is below itself");
-            mentions.extend(mentioned(&node.row).map(|parent| (parent.clone(), id.clone())));
+            mentioned(&node.row).for_each(|parent| *mentions.entry(parent.clone()).or_default() += 1);
+            tombstones.extend(entry.tombstone());
             moves.extend(troubles(&node.row, entry.effect));
             assert_eq!(node.parent.as_ref(), entry.placement().map(|placement| &placement.parent), "parent of {id}");
             assert_eq!(entry.rungs > 0, !node.row.deleted && node.parent.is_some(), "{id} bids while it is live");
@@ -235,6 +238,7 @@ impl Tree {
         }
         assert!(bids.iter().eq(self.bids.iter()), "bids");
         assert!(mentions.iter().eq(self.mentions.iter()), "mentions");
+        assert!(tombstones.iter().eq(self.tombstones.iter()), "tombstones");
         assert!(moves.iter().eq(self.moves.iter()), "moves");
         assert_eq!(self.lamport, self.highest_lamport(), "lamport");
     }
@@ -254,20 +258,13 @@ impl Tree {
 
     /// Whether any winning row names this one as a parent.
     fn placed_or_named_below(&self, id: &ClusterId) -> bool {
-        self.mentions.get_next(&(id.clone(), LOWEST.clone())).is_some_and(|(parent, _)| parent == id)
+        self.mentions.contains_key(id)
     }
 
     /// The nodes whose parent this is, deleted ones included.
-    fn placed_below(&self, id: &ClusterId) -> impl Iterator<Item = &ClusterId> + '_ {
-        let id = id.clone();
-        let mentions = self.mentions.range((id.clone(), LOWEST.clone())..);
-        mentions
-            .take_while({
-                let id = id.clone();
-                move |(parent, _)| *parent == id
-            })
-            .map(|(_, child)| child)
-            .filter(move |child| self.get(child).is_some_and(|node| node.parent.as_ref() == Some(&id)))
+    fn placed_below<'a>(&'a self, id: &'a ClusterId) -> impl Iterator<Item = &'a ClusterId> {
+        let deleted = self.tombstones.range((id.clone(), LOWEST.clone())..).take_while(move |(parent, _)| parent == id);
+        self.children(id).map(|(_, child)| child).chain(deleted.map(|(_, child)| child))
     }
 
     fn highest_lamport(&self) -> u64 {
@@ -310,6 +307,12 @@ impl Entry {
         self.placement().filter(|_| !self.node.row.deleted)
     }
 
+    /// The node's element of `Tree::tombstones`.
+    fn tombstone(&self) -> Option<(ClusterId, ClusterId)> {
+        let placement = self.placement().filter(|_| self.node.row.deleted)?;
+        Some((placement.parent.clone(), self.node.row.id.clone()))
+    }
+
     /// All that the node's bids and names come from.
     fn bidding(&self) -> (Option<&Placement>, bool) {
         (self.placement(), self.node.row.deleted)
@@ -343,9 +346,8 @@ fn lamport(row: &Row) -> u64 {
 pub const PATH_SEGMENTS_MAX: usize = 256;
 
 static ROOT: LazyLock<ClusterId> = LazyLock::new(|| ClusterId::new("root").expect("root is a cluster"));
-/// No id sorts before or after these: letters, digits and `-`, of which the last is neither first nor last in an id.
+/// No id sorts before this one: an id begins with a letter or a digit.
 static LOWEST: LazyLock<ClusterId> = LazyLock::new(|| ClusterId::new("0").expect("a digit is a cluster"));
-static HIGHEST: LazyLock<ClusterId> = LazyLock::new(|| ClusterId::new(&"z".repeat(63)).expect("letters are a cluster"));
 
 #[cfg(test)]
 mod tree_test;

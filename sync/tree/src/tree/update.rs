@@ -1,7 +1,6 @@
 //! Updates the tree when rows change: first the structure, then the names, then the data derived from both.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, GroupId};
@@ -9,7 +8,7 @@ use hanse_base::id::{ClusterId, GroupId};
 use crate::name::{Bid, RUNGS, rung_name};
 use crate::row::Row;
 use crate::structure::{self, Effect};
-use crate::tree::{Changed, Entry, HIGHEST, Node, Tree, lamport, mentioned, troubles};
+use crate::tree::{Changed, Entry, Node, Tree, lamport, mentioned, troubles};
 
 /// The changes that one update has made so far.
 #[derive(Default)]
@@ -57,7 +56,10 @@ impl Tree {
             .is_some_and(|(before, after)| before.node.row.placements == after.node.row.placements);
         if let Some(before) = before.filter(|_| !unchanged) {
             for parent in mentioned(&before.node.row) {
-                self.mentions.remove(&(parent.clone(), id.clone()));
+                match self.mentions.get_mut(parent).expect("each placement is counted") {
+                    1 => drop(self.mentions.remove(parent)),
+                    count => *count -= 1,
+                }
             }
             for key in troubles(&before.node.row, before.effect) {
                 self.moves.remove(&key);
@@ -70,7 +72,7 @@ impl Tree {
         };
         if !unchanged {
             for parent in mentioned(&after.node.row) {
-                self.mentions.insert((parent.clone(), id.clone()));
+                *self.mentions.entry(parent.clone()).or_default() += 1;
             }
             match if work.replay { None } else { self.effect(before, &after.node.row) } {
                 Some(effect) => after.effect = effect,
@@ -157,12 +159,7 @@ impl Tree {
     fn replay(&mut self, work: &mut Work) {
         let mut ids: BTreeSet<ClusterId> = work.before.keys().cloned().collect();
         ids.extend(self.moves.iter().map(|key| key.id.clone()));
-        let mut mention = self.mentions.get_min();
-        while let Some((parent, _)) = mention {
-            ids.insert(parent.clone());
-            let rest = (Bound::Excluded((parent.clone(), HIGHEST.clone())), Bound::Unbounded);
-            mention = self.mentions.range(rest).next();
-        }
+        ids.extend(self.mentions.keys().cloned());
         let entries: Vec<Arc<Entry>> = ids.iter().filter_map(|id| self.nodes.get(id).cloned()).collect();
         let rows: Vec<&Row> = entries.iter().map(|entry| &*entry.node.row).collect();
         let effects = structure::replay(&rows);
@@ -198,6 +195,10 @@ impl Tree {
                 let bids = (0..before.rungs).map(|rung| Bid::new(&id, placement, rung));
                 waiting.extend(bids.filter_map(|bid| self.bids.remove(&bid)));
             }
+            if let Some(tombstone) = before.as_deref().and_then(Entry::tombstone) {
+                self.tombstones.remove(&tombstone);
+            }
+            self.tombstones.extend(after.as_deref().and_then(Entry::tombstone));
             bidders.extend(after);
         }
         for entry in bidders {
