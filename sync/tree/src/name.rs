@@ -54,15 +54,15 @@ impl Bid {
     }
 }
 
-/// All bids of all nodes.
+/// All bids of all nodes. Each has its own allocation, because a third of the set's slots are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Bids(OrdSet<Bid>);
+pub(crate) struct Bids(OrdSet<Arc<Bid>>);
 
 impl Bids {
     /// Adds a bid. Returns the node that loses the name to it.
     pub(crate) fn insert(&mut self, bid: Bid) -> Option<ClusterId> {
         let before = self.holder(&bid.parent, &bid.name).filter(|before| **before > bid).map(|bid| bid.id.clone());
-        self.0.insert(bid);
+        self.0.insert(Arc::new(bid));
         before
     }
 
@@ -74,7 +74,8 @@ impl Bids {
 
     /// The bid that holds a name.
     pub(crate) fn holder(&self, parent: &ClusterId, name: &Arc<str>) -> Option<&Bid> {
-        self.0.get_next(&Bid::first(parent, name)).filter(|bid| bid.parent == *parent && bid.name == *name)
+        let next = self.0.get_next(&Bid::first(parent, name)).map(Arc::as_ref);
+        next.filter(|bid| bid.parent == *parent && bid.name == *name)
     }
 
     /// The names below a parent with their holders, sorted.
@@ -82,7 +83,8 @@ impl Bids {
         let (.., empty) = &*LOWEST;
         let mut last: Option<&Bid> = None;
         let parent = parent.clone();
-        self.0.range(Bid::first(&parent, empty)..).take_while(move |bid| bid.parent == parent).filter_map(move |bid| {
+        let bids = self.0.range::<_, Bid>(Bid::first(&parent, empty)..).map(Arc::as_ref);
+        bids.take_while(move |bid| bid.parent == parent).filter_map(move |bid| {
             let first = last.is_none_or(|last| last.name != bid.name);
             last = Some(bid);
             first.then_some((&*bid.name, &bid.id))
@@ -91,7 +93,7 @@ impl Bids {
 
     /// All bids, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Bid> + '_ {
-        self.0.iter()
+        self.0.iter().map(Arc::as_ref)
     }
 }
 
