@@ -280,7 +280,7 @@ impl State {
             },
             Precondition::ClusterHome(id) => self.expect_home(id),
             Precondition::NamespaceEmpty(cluster, namespace) => {
-                match self.content.namespace_resources(cluster, namespace).next() {
+                match self.namespace_content(cluster, namespace, None).next().map(Key::resource) {
                     Some(resource) => Err(Refusal::NotEmpty { what: format!("{namespace} ({resource})") }),
                     None => Ok(()),
                 }

@@ -1,5 +1,8 @@
 //! Counts objects by resource, logical cluster and namespace. The counts serve as an index: they find the content of a
 //! logical cluster or namespace without scanning other tenants' objects.
+//!
+//! One object is not counted in its namespace: the copy of a workspace's `workspace-admin` binding. Most workspaces of
+//! other regions publish nothing else, and the count would cost each of them 200 bytes.
 
 mod counts;
 
@@ -34,6 +37,9 @@ const NEWEST_KEPT_MAX: usize = 1_024;
 /// A logical cluster, and a namespace or [`WHOLE`].
 type ContentScope = (SmolStr, SmolStr);
 const WHOLE: &str = "";
+/// The resource and the name of the object that is not counted in its namespace.
+const COPIED_BINDINGS: &str = "published/clusterrolebindings.rbac.authorization.k8s.io";
+const ADMIN_BINDING: &str = "workspace-admin";
 
 /// The storage that a logical cluster uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -51,7 +57,7 @@ impl Content {
         // Each run of objects with one resource in one place.
         let (mut clusters, mut namespaces) = (Vec::new(), Vec::new());
         for (key, object) in objects {
-            let [resource, cluster, namespace, _] = key.parts();
+            let [resource, cluster, namespace] = counted(key);
             let known = totals.last().map(|last| &last.resource).filter(|last| ***last == *resource);
             let resource = known.map_or_else(|| resource.into(), Arc::clone);
             let one = Count { resource, number: 1, bytes: object.size() as u64, changed: object.revision() };
@@ -81,7 +87,7 @@ impl Content {
 
     /// Counts an object that was created at the revision.
     pub(crate) fn add(&mut self, key: &Key, size: usize, revision: Revision) {
-        let [resource, cluster, namespace, _] = key.parts();
+        let [resource, cluster, namespace] = counted(key);
         let resource =
             self.totals.get_key_value(resource).map_or_else(|| resource.into(), |(name, _)| Arc::clone(name));
         *self.totals.entry(Arc::clone(&resource)).or_default() += 1;
@@ -135,7 +141,7 @@ impl Content {
     /// # Panics
     /// When the object was not counted.
     pub(crate) fn remove(&mut self, key: &Key, size: usize, revision: Revision) {
-        let [resource, cluster, namespace, _] = key.parts();
+        let [resource, cluster, namespace] = counted(key);
         match self.totals.get_mut(resource).expect("each object is counted") {
             1 => drop(self.totals.remove(resource)),
             total => *total -= 1,
@@ -176,7 +182,8 @@ impl Content {
         self.find(cluster, WHOLE, resource).map_or_else(emptied, |count| count.changed)
     }
 
-    /// The number of objects in a scope; `None` for a namespace in all logical clusters, which is not counted.
+    /// The number of objects in a scope; `None` for a namespace in all logical clusters, which is not counted. Does
+    /// not include the object at [`uncounted`].
     pub(crate) fn count(&self, scope: &Scope) -> Option<u64> {
         match (&scope.cluster, scope.namespace.as_deref()) {
             (None, None) => Some(self.totals.get(&*scope.resource).copied().unwrap_or(0)),
@@ -276,9 +283,10 @@ impl Content {
         self.at(cluster, WHOLE).into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
     }
 
-    /// The group-resources that have objects in a namespace, in order.
+    /// The group-resources that may have objects in a namespace, in order. Exact, except in a copy of publications.
     pub(crate) fn namespace_resources(&self, cluster: &ClusterId, namespace: &str) -> impl Iterator<Item = &str> {
-        let counts = self.at(cluster, namespace).filter(|_| namespace != WHOLE);
+        let is_copy = self.find(cluster, WHOLE, COPIED_BINDINGS).is_some();
+        let counts = self.at(cluster, if is_copy { WHOLE } else { namespace }).filter(|_| namespace != WHOLE);
         counts.into_iter().flat_map(Counts::iter).map(|count| &*count.resource)
     }
 
@@ -299,6 +307,20 @@ pub(crate) struct Changes<'a> {
     pub(crate) emptied: Revision,
     /// The last change of each resource that has objects in it, ordered by resource.
     pub(crate) resources: Vec<(&'a str, Revision)>,
+}
+
+/// The key in a scope whose object [`Content::count`] omits, if it exists.
+pub(crate) fn uncounted(scope: &Scope) -> Option<Key> {
+    let namespace = scope.namespace.as_deref().filter(|_| scope.resource == COPIED_BINDINGS)?;
+    Key::new(COPIED_BINDINGS, scope.cluster.as_ref()?, namespace, ADMIN_BINDING).ok()
+}
+
+/// The resource, the logical cluster and the namespace in which an object is counted.
+fn counted(key: &Key) -> [&str; 3] {
+    match key.parts() {
+        [COPIED_BINDINGS, cluster, _, ADMIN_BINDING] => [COPIED_BINDINGS, cluster, WHOLE],
+        [resource, cluster, namespace, _] => [resource, cluster, namespace],
+    }
 }
 
 /// Adds a count to the last run if it continues that, or else begins a new run.

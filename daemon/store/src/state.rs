@@ -17,8 +17,8 @@ use sha2::{Digest, Sha256};
 use crate::budget::Budget;
 use crate::budget::tally::{Tally, Use};
 use crate::chunk::Pool;
-use crate::content::Content;
 pub use crate::content::Usage;
+use crate::content::{Content, uncounted};
 use crate::deletion::Order;
 use crate::format;
 use crate::history::{Compacted, Event, History, HistoryLimits};
@@ -270,7 +270,10 @@ impl State {
     /// needs a scan.
     #[must_use]
     pub fn count(&self, scope: &Scope) -> u64 {
-        self.content.count(scope).unwrap_or_else(|| self.list(scope, None).count() as u64)
+        match self.content.count(scope) {
+            Some(count) => count + u64::from(uncounted(scope).is_some_and(|key| self.objects.contains_key(&key))),
+            None => self.list(scope, None).count() as u64,
+        }
     }
 
     /// The storage that a logical cluster uses. The cost is at most proportional to the number of its resources.

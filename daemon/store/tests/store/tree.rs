@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 use hanse_store::machine::Machine;
-use hanse_store::txn::{Operation, Outcome, Refusal, Txn};
+use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use hanse_tree::batch::ChangeLog;
 use hanse_tree::document::DocumentId;
 use hanse_tree::documents::Documents;
 use hanse_tree::row::Row;
 
 use crate::rig::{
-    create, deliver, done, group, id, key, machine, missing, names, raised, refused, rename, revision, snapshot, txn,
-    update, workspace,
+    create, deliver, done, group, id, key, machine, missing, names, put, raised, refused, rename, revision, scope,
+    snapshot, txn, update, workspace,
 };
 
 #[test]
@@ -218,4 +218,26 @@ fn superseded_large_rows_are_bounded_and_deleted_ones_are_freed_in_every_region(
     };
     assert!(step(all.flat_map(finish).collect()) < 1_000);
     assert_eq!(eu.state().tree_digest(), us.state().tree_digest());
+}
+
+#[test]
+fn the_copy_of_an_owners_binding_is_content_of_its_namespace() {
+    const BINDINGS: &str = "published/clusterrolebindings.rbac.authorization.k8s.io";
+    const COPY: &str = "system:published:us";
+    let [admin, other] = ["workspace-admin", "other"].map(|name| key(BINDINGS, COPY, "w1", name));
+    let mut eu = raised("eu");
+    done(&mut eu, txn(vec![put(&key(BINDINGS, COPY, "w2", "workspace-admin"), "x")]));
+    for (operation, expected) in [
+        (put(&admin, "x"), vec![&admin]),
+        (put(&other, "x"), vec![&other, &admin]),
+        (Operation::Delete(admin.clone()), vec![&other]),
+        (Operation::Delete(other.clone()), vec![]),
+    ] {
+        done(&mut eu, txn(vec![operation]));
+        let (state, copy) = (eu.state(), id(COPY));
+        assert_eq!(state.namespace_content(&copy, "w1", None).collect::<Vec<_>>(), expected);
+        assert_eq!(state.count(&scope(BINDINGS, Some(COPY), Some("w1"))), expected.len() as u64);
+        assert_eq!(state.count(&scope(BINDINGS, Some(COPY), None)), expected.len() as u64 + 1);
+        assert_eq!(state.rehearse(&[Precondition::NamespaceEmpty(copy, "w1".into())]).is_ok(), expected.is_empty());
+    }
 }
