@@ -10,7 +10,7 @@ use crate::workspace::WORKSPACES;
 const HOLE: u8 = 0;
 /// Suffixes of the JSON keys whose string values differ between such objects. Any list is correct; a good one saves
 /// more memory.
-const BEFORE_VALUES: [&[u8]; 13] = [
+const BEFORE_VALUES: [&[u8]; 15] = [
     b"\"uid",
     b"\"resourceVersion",
     b"Timestamp",
@@ -24,6 +24,9 @@ const BEFORE_VALUES: [&[u8]; 13] = [
     b"\"workspaces\",\"name",
     b"logicalcluster\"],\"name",
     b"User\",\"name",
+    b"\"username",
+    // In the JSON inside the owner's annotation. Its value ends with the backslash of the closing quote.
+    b"\"username\\",
 ];
 
 /// Whether the server creates an object like this one in every workspace, or in every consumer of an export.
@@ -50,15 +53,16 @@ pub(crate) fn split(bytes: &[u8]) -> Option<(Vec<u8>, Box<[u8]>)> {
     let (mut skeleton, mut values, mut done) = (Vec::with_capacity(bytes.len()), Vec::with_capacity(256), 0);
     for at in memchr::memchr_iter(b':', bytes) {
         let key = bytes.get(done..at).and_then(|before| before.strip_suffix(b"\""));
-        if let Some((key, rest)) = key.zip(bytes[at..].strip_prefix(b":\""))
+        let rest = || bytes[at..].strip_prefix(b":\"").or_else(|| bytes[at..].strip_prefix(b":\\\""));
+        if let Some((key, rest)) = key.and_then(|key| Some((key, rest()?)))
             && BEFORE_VALUES.iter().any(|end| key.ends_with(end))
         {
-            let length = memchr::memchr(b'"', rest)?;
-            skeleton.extend_from_slice(&bytes[done..at + 2]);
+            let (start, length) = (bytes.len() - rest.len(), memchr::memchr(b'"', rest)?);
+            skeleton.extend_from_slice(&bytes[done..start]);
             skeleton.push(HOLE);
             values.extend_from_slice(&rest[..length]);
             values.push(HOLE);
-            done = at + 2 + length;
+            done = start + length;
         }
     }
     skeleton.extend_from_slice(&bytes[done..]);
@@ -111,7 +115,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_bytes_come_back(text in r#"("uid":"|Time":"|"|:|\\|a|\x00?){0,12}"#) {
+        fn any_bytes_come_back(text in r#"("uid":"|Time":"|"username\\":\\"|"|:|\\|a|\x00?){0,12}"#) {
             if let Some((skeleton, values)) = split(text.as_bytes()) {
                 assert_eq!(start(&skeleton, &values, usize::MAX), text.as_bytes());
                 assert_eq!(length(&skeleton, &values), text.len());
@@ -136,8 +140,10 @@ mod tests {
     #[test]
     fn objects_of_two_workspaces_have_one_skeleton() {
         let of = |id: &str| {
-            split(format!(r#"{{"metadata":{{"uid":"{id}","annotations":{{"kcp.io/cluster":"{id}"}}}}}}"#).as_bytes())
-                .unwrap()
+            let owner = serde_json::json!({ "username": id }).to_string();
+            let annotations = serde_json::json!({"kcp.io/cluster": id, "experimental.tenancy.kcp.io/owner": owner});
+            let object = serde_json::json!({"metadata": {"uid": id, "annotations": annotations}});
+            split(object.to_string().as_bytes()).unwrap()
         };
         assert_eq!(of("a").0, of("bcd").0);
     }
