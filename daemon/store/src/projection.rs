@@ -91,9 +91,11 @@ impl State {
     }
 
     fn show(&mut self, id: &ClusterId, key: Key, draft: Draft) {
-        if self.shown.get(id) != Some(&key) {
+        // The object and `shown` share one allocation of the key.
+        let key = self.shown.get(id).filter(|shown| **shown == key).cloned().unwrap_or_else(|| {
             self.shown.insert(id.clone(), key.clone());
-        }
+            key
+        });
         if !self.objects.get(&key).is_some_and(|object| object.is_of(&draft)) {
             self.put_object(key, draft).expect("a rendered object has a place for its revision");
         }

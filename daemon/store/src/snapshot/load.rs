@@ -382,13 +382,12 @@ impl Loading {
         if !living.iter().eq(homes) || state.clusters.keys().any(|id| id.as_str() == ROOT && has_left(id)) {
             return Err(SnapshotError::Damaged("the logical clusters are not those of the group's rows"));
         }
-        let places: Vec<_> =
-            state.tree.iter().filter_map(|(id, node)| Some((id.clone(), state.place(node)?))).collect();
-        for (id, key) in places {
-            if !state.objects.contains_key(&key) {
+        for (id, node) in state.tree.iter() {
+            let Some(place) = state.place(node) else { continue };
+            let Some((key, _)) = state.objects.get_key_value(&place) else {
                 return Err(SnapshotError::Damaged("a workspace of the tree has no object"));
-            }
-            state.shown.insert(id, key);
+            };
+            state.shown.insert(id.clone(), key.clone());
         }
         let workspaces = Scope { resource: WORKSPACES.into(), cluster: None, namespace: None };
         if state.count(&workspaces) != state.shown.len() as u64 {
