@@ -33,13 +33,14 @@ const LARGE: usize = 900_000;
 type Step = fn(usize) -> Vec<(&'static str, Value)>;
 
 /// The ways to fill by stored data: a name, the steps at a time, and the step.
-const STORED: [(&str, usize, Step); 9] = [
+const STORED: [(&str, usize, Step); 10] = [
     ("large-objects", 1, |n| vec![(MAPS, configmap(&format!("m{n}"), &noise(n, LARGE)))]),
     ("tiny-objects", 32, |n| vec![(MAPS, configmap(&format!("m{n}"), ""))]),
     ("schemas", 1, |n| vec![(SCHEMAS, schema(n))]),
     ("exported-schemas", 1, |n| vec![(SCHEMAS, schema(n)), (EXPORTS, export(n, n))]),
     ("exports", 1, |n| (n == 0).then(|| (SCHEMAS, schema(0))).into_iter().chain([(EXPORTS, export(n, 0))]).collect()),
     ("crds", 1, |n| vec![(CRDS, crd(n))]),
+    ("dense-crds", 1, |n| vec![(CRDS, dense_crd(n))]),
     ("roles", 1, |n| vec![(ROLES, role(n))]),
     ("children", 8, |n| vec![(CHILDREN, child(n, 0))]),
     ("annotated-children", 2, |n| vec![(CHILDREN, child(n, 100_000))]),
@@ -64,6 +65,7 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
             let tenant = Tenant::create(&federation, way, is_short && way != STORED[0].0).await?;
             let mut made = Vec::new();
             observe(&federation, &quiet, way, tenant.fill(width, step, &mut made)).await?;
+            tenant.use_kinds(&made).await.with_context(|| format!("using {way}"))?;
             tenant.empty(&made).await.with_context(|| format!("deleting {way}"))?;
         }
         let tenant = Tenant::create(&federation, "reader", false).await?;
@@ -212,6 +214,16 @@ impl Tenant {
         Ok((paths, None))
     }
 
+    /// Reads discovery, and lists the kind of each CRD among the objects.
+    async fn use_kinds(&self, made: &[String]) -> Result<()> {
+        self.clients[0].get(&self.path("/apis")).await?.ok()?;
+        let start = self.path(&format!("{CRDS}/"));
+        for (plural, group) in made.iter().filter_map(|path| path.strip_prefix(&start)?.split_once('.')) {
+            self.clients[0].get(&self.path(&format!("/apis/{group}/v1/{plural}"))).await?.ok()?;
+        }
+        Ok(())
+    }
+
     /// Deletes the objects, and waits until a large one is accepted again.
     async fn empty(&self, made: &[String]) -> Result<()> {
         for some in made.rchunks(8) {
@@ -267,6 +279,14 @@ fn schema(number: usize) -> Value {
 
 fn crd(number: usize) -> Value {
     let schema = json!({"openAPIV3Schema": {"type": "object", "description": noise(number, LARGE)}});
+    definition(&format!("a{number}s.example.org"), number, &schema)
+}
+
+/// Its many small properties take about ten times their JSON when they are compiled.
+fn dense_crd(number: usize) -> Value {
+    let properties: Value =
+        (0..5_000).map(|key: u32| (format!("p{number}x{key}"), json!({"type": "string"}))).collect();
+    let schema = json!({"openAPIV3Schema": {"type": "object", "properties": properties}});
     definition(&format!("a{number}s.example.org"), number, &schema)
 }
 

@@ -11,6 +11,7 @@ use hanse_schema::kinds::KINDS;
 
 use crate::discovery::{self, Discovery};
 use crate::openapi::{self, CustomKind, OpenApi};
+use crate::outline::Schemas;
 use hanse_api_http::body::Response;
 use hanse_api_http::status::ApiError;
 
@@ -63,7 +64,7 @@ impl Catalogue {
         self.discovery.respond(place, accept, if_none_match)
     }
 
-    /// Responds to an OpenAPI GET.
+    /// Responds to an OpenAPI GET. `schemas` must be those of this catalogue's CRDs.
     ///
     /// With thousands of CRDs this can take seconds, so async callers run it on a blocking thread.
     ///
@@ -72,10 +73,11 @@ impl Catalogue {
     pub fn openapi(
         &self,
         place: openapi::OpenApiTarget<'_>,
+        schemas: &Schemas,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
     ) -> Result<Response, ApiError> {
-        self.openapi.respond(place, accept, if_none_match)
+        self.openapi.respond(place, schemas, accept, if_none_match)
     }
 }
 

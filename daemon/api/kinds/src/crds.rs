@@ -2,7 +2,7 @@
 //!
 //! A CRD is an ordinary stored object; there is no registry beside the state. Its compiled schemas are looked up by the
 //! object's key and revision. They are shared by content, so a thousand logical clusters with the same CRD hold one
-//! copy.
+//! copy. Only a request for its kinds or names compiles a CRD: catalogues are made of [outlines](crate::outline).
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,15 +12,13 @@ use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::crd::compile::Crd;
 use hanse_schema::crd::status;
 use hanse_schema::export::{BINDINGS, BOUND_CRDS};
-use hanse_schema::kind::{Kind, Verb};
+use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition};
-use serde::Deserialize;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -29,10 +27,11 @@ use crate::catalogue::Catalogue;
 use crate::cluster_lock::{ClusterLock, ClusterLocks};
 use crate::lookup::Lookups;
 use crate::openapi::CustomKind;
+use crate::outline::{ContentDigest, Outline, Schemas, StoredCrd};
 use crate::stored_object::parsed;
 use hanse_api_http::cache::Cache;
 use hanse_api_http::limits::{CATALOGUES_CACHED, CRDS_CACHED};
-use hanse_api_http::memory::{Part, tree_bytes};
+use hanse_api_http::memory::{self, Part, tree_bytes};
 use hanse_api_http::status::{ApiError, Subject, qualified};
 
 /// The storage resource name of CustomResourceDefinitions.
@@ -72,26 +71,13 @@ struct CrdEntry {
 
 /// The compiled kinds of a CRD, shared by content.
 struct CompiledCrd {
-    digest: ContentDigest,
     kinds: Vec<Arc<Kind>>,
     /// As [`CrdEntry::holder`]. It can be shared because group and names are part of the content.
     holder: Arc<Value>,
 }
 
-impl CompiledCrd {
-    fn defined(&self) -> impl Iterator<Item = CustomKind> {
-        self.kinds.iter().map(|kind| CustomKind { kind: Arc::clone(kind), digest: self.digest })
-    }
-
-    /// As [`CompiledCrd::defined`], without the verb `create`.
-    fn closed(&self) -> impl Iterator<Item = CustomKind> {
-        const VERBS: &[Verb] =
-            &[Verb::Delete, Verb::DeleteCollection, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch];
-        self.defined().map(|own| CustomKind { kind: Arc::new(Kind { verbs: VERBS, ..Kind::clone(&own.kind) }), ..own })
-    }
-}
-
-type ContentDigest = [u8; 32];
+/// Outlines, each with the key of its CRD.
+type Outlines = Vec<(Key, Arc<Outline>)>;
 
 /// The memory of one custom kind in a catalogue, with its discovery documents.
 const CATALOGUE_KIND_BYTES: usize = 1_024;
@@ -101,6 +87,9 @@ pub struct CrdCache {
     /// By the CRD's key and revision.
     known: Cache<(Key, Revision), CrdEntry>,
     by_content: Mutex<HashMap<ContentDigest, Weak<CompiledCrd>>>,
+    /// By the CRD's key and revision; `None` if it is not established.
+    outlines: Cache<(Key, Revision), Option<Arc<Outline>>>,
+    outlines_by_content: Cache<ContentDigest, Arc<Outline>>,
     catalogues: Cache<ContentDigest, Arc<Catalogue>>,
     /// The catalogue of a logical cluster, and the revision of the last CRD or binding change that it reflects.
     latest: Cache<ClusterId, (Revision, Arc<Catalogue>)>,
@@ -117,6 +106,8 @@ impl Default for CrdCache {
         Self {
             known: Cache::new(CRDS_CACHED),
             by_content: Mutex::new(HashMap::new()),
+            outlines: Cache::new(CRDS_CACHED),
+            outlines_by_content: Cache::new(CRDS_CACHED),
             catalogues: Cache::new(CATALOGUES_CACHED),
             latest: Cache::new(CATALOGUES_CACHED),
             built_in: Catalogue::built_in(),
@@ -181,63 +172,119 @@ impl CrdCache {
     }
 
     /// The discovery and OpenAPI documents of a logical cluster.
-    pub fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Arc<Catalogue> {
-        let Some(cluster) = cluster else { return Arc::clone(&self.built_in) };
+    ///
+    /// # Errors
+    /// As [`memory::reserve`], for the outlines that are not cached.
+    pub fn catalogue(&self, state: &State, cluster: Option<&ClusterId>) -> Result<Arc<Catalogue>, ApiError> {
+        let Some(cluster) = cluster else { return Ok(Arc::clone(&self.built_in)) };
         let bound = crds_scope().cluster.map(|all| state.last_change(&all, BOUND_CRDS)).unwrap_or_default();
         let changed = state.last_change(cluster, CRDS).max(state.last_change(cluster, BINDINGS)).max(bound);
         if let Some((at, catalogue)) = self.latest.get(cluster)
             && at == changed
         {
-            return catalogue;
+            return Ok(catalogue);
         }
         let keys = self.all(state, cluster);
         let catalogue = if keys.is_empty() {
             Arc::clone(&self.built_in)
         } else {
-            self.catalogue_of(state, &keys, Some(&self.bindings(state, cluster)), None)
+            self.catalogue_of(state, &keys, Some(&self.bindings(state, cluster)), None)?.0
         };
         self.latest.put(cluster.clone(), (changed, Arc::clone(&catalogue)));
-        catalogue
+        Ok(catalogue)
     }
 
-    /// The catalogue of these CRDs, with all built-in kinds or `only` some. `bindings` are those of the logical
-    /// cluster: the kinds of a binding that is being deleted lose the verb `create`.
+    /// The schemas for the OpenAPI documents of a logical cluster's catalogue in the same state.
+    ///
+    /// # Errors
+    /// As [`CrdCache::catalogue`].
+    pub fn schemas(&self, state: &State, cluster: &ClusterId) -> Result<Schemas, ApiError> {
+        Ok(self.outlines(state, &self.all(state, cluster))?.1)
+    }
+
+    /// The catalogue of these CRDs, with all built-in kinds or `only` some, and its schemas. `bindings` are those of the
+    /// logical cluster: the kinds of a binding that is being deleted lose the verb `create`.
+    ///
+    /// # Errors
+    /// As [`CrdCache::catalogue`].
     pub fn catalogue_of(
         &self,
         state: &State,
         keys: &[Key],
         bindings: Option<&Bindings>,
         only: Option<&[Arc<Kind>]>,
-    ) -> Arc<Catalogue> {
+    ) -> Result<(Arc<Catalogue>, Schemas), ApiError> {
         let is_closed = |key: &Key| {
             let binding = bindings.and_then(|bindings| bindings.holding(key.namespace()));
             binding.is_some_and(|binding| binding.deletes && binding.export == key.name())
         };
-        let all: Vec<(Arc<CompiledCrd>, bool)> =
-            keys.iter().filter_map(|key| Some((self.known(key, state.get(key)?).compiled?, is_closed(key)))).collect();
+        let (all, schemas) = self.outlines(state, keys)?;
         let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
         let digest: ContentDigest = all
             .iter()
-            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, (compiled, is_closed)| {
-                hash.chain_update(compiled.digest).chain_update([u8::from(*is_closed)])
+            .fold(Sha256::new_with_prefix(names.join(" ")), |hash, (key, outline)| {
+                hash.chain_update(outline.digest).chain_update([u8::from(is_closed(key))])
             })
             .finalize()
             .into();
         if let Some(catalogue) = self.catalogues.get(&digest) {
-            return catalogue;
+            return Ok((catalogue, schemas));
         }
         let mut kinds: Vec<CustomKind> = Vec::new();
-        for (compiled, is_closed) in &all {
-            if *is_closed {
-                kinds.extend(compiled.closed());
+        for (key, outline) in &all {
+            if is_closed(key) {
+                kinds.extend(outline.closed());
             } else {
-                kinds.extend(compiled.defined());
+                kinds.extend_from_slice(&outline.kinds);
             }
         }
         let catalogue = Arc::new(only.map_or_else(|| Catalogue::new(&kinds), |only| Catalogue::of_some(only, &kinds)));
         self.make_room(kinds.len() * CATALOGUE_KIND_BYTES);
         self.catalogues.put(digest, Arc::clone(&catalogue));
-        catalogue
+        Ok((catalogue, schemas))
+    }
+
+    /// The outlines and the schemas of those CRDs that are established.
+    fn outlines(&self, state: &State, keys: &[Key]) -> Result<(Outlines, Schemas), ApiError> {
+        let (mut all, mut stored) = (Vec::new(), HashMap::new());
+        for key in keys {
+            let Some(object) = state.get(key) else { continue };
+            let place = (key.clone(), object.revision());
+            let outline = if let Some(known) = self.outlines.get(&place) {
+                known
+            } else {
+                let outline = self.outline(&object.text())?;
+                self.outlines.put(place, outline.clone());
+                outline
+            };
+            if let Some(outline) = outline {
+                stored.insert(outline.digest, Arc::clone(object));
+                all.push((key.clone(), outline));
+            }
+        }
+        Ok((all, Schemas(Arc::new(stored))))
+    }
+
+    /// Outlines a CRD; `None` if it is not established.
+    fn outline(&self, stored: &[u8]) -> Result<Option<Arc<Outline>>, ApiError> {
+        let Some(crd) = StoredCrd::established(stored) else { return Ok(None) };
+        let digest = crd.digest();
+        if let Some(outline) = self.outlines_by_content.get(&digest) {
+            return Ok(Some(outline));
+        }
+        let Some(skimmed) = crd.skimmed() else { return Ok(None) };
+        memory::reserve(skimmed.bytes).map_err(|refusal| match refusal {
+            ApiError::TooLarge(_) => ApiError::TooLarge(
+                "the CRDs of this workspace have more versions and names than this server has memory to describe: \
+                 delete some, or ask the operator for more memory"
+                    .to_owned(),
+            ),
+            other => other,
+        })?;
+        self.make_room(skimmed.bytes);
+        let outline = Arc::new(skimmed.outline(digest));
+        self.outlines_by_content.put(digest, Arc::clone(&outline));
+        Ok(Some(outline))
     }
 
     /// The keys of a logical cluster's own and bound CRDs.
@@ -251,12 +298,13 @@ impl CrdCache {
         Some(self.known(key, state.get(key)?).holder)
     }
 
-    /// Counts a new CRD or catalogue, and empties the caches when they exceed their part of the memory. They are emptied
-    /// together, because their entries share the compiled kinds.
+    /// Counts a new CRD, outline or catalogue, and empties the caches when together they exceed their part of the memory.
     fn make_room(&self, bytes: usize) {
         if self.built_bytes.fetch_add(bytes, Ordering::Relaxed) > Part::Definitions.bytes() {
             self.built_bytes.store(bytes, Ordering::Relaxed);
             self.known.clear();
+            self.outlines.clear();
+            self.outlines_by_content.clear();
             self.catalogues.clear();
             self.latest.clear();
         }
@@ -269,7 +317,10 @@ impl CrdCache {
         }
         let bytes = object.bytes();
         let compiled = self.compile(key, &bytes);
-        let unserved = || holder_of(&parsed(&bytes).unwrap_or_default());
+        let unserved = || {
+            let crd = parsed(&bytes).unwrap_or_default();
+            holder_of(&crd["spec"]["group"], &crd["status"]["acceptedNames"])
+        };
         let holder = compiled.as_ref().map_or_else(unserved, |compiled| Arc::clone(&compiled.holder));
         let known = CrdEntry { holder, compiled };
         self.known.put(place, known.clone());
@@ -279,14 +330,8 @@ impl CrdCache {
     /// Compiles a CRD; `None` if it is not established. Skips parsing the schemas if the same content is already
     /// compiled.
     fn compile(&self, key: &Key, stored: &[u8]) -> Option<Arc<CompiledCrd>> {
-        let StoredCrd { spec, status } = serde_json::from_slice(stored).ok()?;
-        let mut crd = Value::from_iter([("status", status)]);
-        if !status::is_true(&crd, status::ESTABLISHED) {
-            return None;
-        }
-        let names = crd["status"]["acceptedNames"].clone();
-        let digest: ContentDigest =
-            Sha256::new_with_prefix(spec.get()).chain_update(names.to_string()).finalize().into();
+        let stored = StoredCrd::established(stored)?;
+        let (spec, names, digest) = (stored.spec, stored.names(), stored.digest());
         let mut by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(compiled) = by_content.get(&digest).and_then(Weak::upgrade) {
             return Some(compiled);
@@ -295,17 +340,16 @@ impl CrdCache {
         self.make_room(tree_bytes(spec.get().as_bytes()));
         let mut spec = parsed(spec.get().as_bytes()).ok().filter(Value::is_object)?;
         if names.is_object() {
-            spec["names"] = names;
+            spec["names"] = names.clone();
         }
-        crd["spec"] = spec;
-        let kinds = match Crd::compile(&crd["spec"]) {
+        let kinds = match Crd::compile(&spec) {
             Ok(crd) => crd.kinds(),
             Err(error) => {
                 tracing::error!(crd = key.name(), %error, "a stored definition cannot be compiled");
                 return None;
             }
         };
-        let compiled = Arc::new(CompiledCrd { digest, kinds, holder: holder_of(&crd) });
+        let compiled = Arc::new(CompiledCrd { kinds, holder: holder_of(&spec["group"], names) });
         by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
         if by_content.len() >= 2 * CRDS_CACHED {
             by_content.retain(|_, compiled| compiled.strong_count() > 0);
@@ -361,11 +405,8 @@ pub fn names_unchanged(state: &State, cluster: &ClusterId) -> [Precondition; 2] 
 }
 
 /// A CRD's group and accepted names, as a partial CRD.
-fn holder_of(crd: &Value) -> Arc<Value> {
-    Arc::new(json!({
-        "spec": {"group": crd["spec"]["group"]},
-        "status": {"acceptedNames": crd["status"]["acceptedNames"]},
-    }))
+fn holder_of(group: &Value, names: &Value) -> Arc<Value> {
+    Arc::new(json!({"spec": {"group": group}, "status": {"acceptedNames": names}}))
 }
 
 /// The key of a custom resource's CRD. `None` for names that no CRD can have.
@@ -394,16 +435,9 @@ pub struct StatusCommit {
     pub lock: Option<ClusterLock>,
 }
 
-/// The fields of a stored CRD that determine its served kinds.
-#[derive(Deserialize)]
-struct StoredCrd<'a> {
-    #[serde(borrow)]
-    spec: &'a RawValue,
-    status: Value,
-}
-
 #[cfg(test)]
 mod tests {
+    use hanse_api_http::memory::{self, Account, Pool};
     use hanse_base::id::{ClusterId, GroupId};
     use hanse_schema::crd::status;
     use hanse_store::home::Home;
@@ -430,7 +464,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_and_a_first_request_compile_only_the_crds_that_they_name() {
+    async fn discovery_compiles_no_crd_and_a_write_or_request_only_those_that_it_names() {
         let (home, cluster) = (MemoryHome::new(GroupId::new("eu").unwrap()), ClusterId::new("system:test").unwrap());
         for number in 0..100 {
             let plural = format!("kind{number}s");
@@ -442,6 +476,13 @@ mod tests {
         }
         let crds = CrdCache::default();
         let compiled = || crds.by_content.lock().unwrap().len();
+        let within = |pool_bytes: usize| {
+            let charge = Pool::new(pool_bytes, "requests").charge(&Account::default(), &Account::default());
+            let catalogue = memory::sync_scope(Some(charge), || crds.catalogue(&home.read_local(), Some(&cluster)));
+            catalogue.err().map(|refusal| refusal.code())
+        };
+        assert_eq!([within(64 << 10), within(2 << 20), within(64 << 10)], [Some(413), None, None]);
+        assert_eq!(compiled(), 0);
         let of_crds = hanse_schema::kinds::by_kind("apiextensions.k8s.io", "v1", "CustomResourceDefinition").unwrap();
         for (kind, is_free, count) in [("Other", true, 0), ("Kind7", false, 1)] {
             let mut new = crd("others", kind);

@@ -14,8 +14,8 @@
 //!
 //! It must not know users, authorization, admission or routing.
 //!
-//! Reading order: [`crds`], [`lookup`] with `index`, `view` with `conversion`, [`table`], `catalogue` with [`discovery`] and
-//! [`openapi`].
+//! Reading order: [`crds`], [`lookup`] with `index`, `view` with `conversion`, [`table`], `catalogue` with
+//! [`outline`], [`discovery`] and [`openapi`].
 
 pub mod cluster_lock;
 pub mod stored_object;
@@ -43,3 +43,4 @@ pub mod catalogue;
 pub mod discovery;
 mod document;
 pub mod openapi;
+pub mod outline;

@@ -20,6 +20,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::document::{self, Document};
+use crate::outline::{SchemaSize, Schemas};
 use document_cache::DocumentCache;
 use group_version::GroupVersion;
 use hanse_api_http::body::{Body, Response};
@@ -31,10 +32,11 @@ use hanse_schema::kind::Kind;
 /// A kind that comes from a CRD.
 #[derive(Debug, Clone)]
 pub(crate) struct CustomKind {
-    /// The kind.
+    /// The kind, whose schema is in [`Schemas`].
     pub(crate) kind: Arc<Kind>,
     /// The digest of the CRD's content. All versions of a CRD may share it.
     pub(crate) digest: [u8; 32],
+    pub(crate) size: SchemaSize,
 }
 
 /// A path of OpenAPI, below the logical cluster.
@@ -124,6 +126,7 @@ impl OpenApi {
     pub(crate) fn respond(
         &self,
         place: OpenApiTarget<'_>,
+        schemas: &Schemas,
         accept: Option<&[u8]>,
         if_none_match: Option<&[u8]>,
     ) -> Result<Response, ApiError> {
@@ -135,14 +138,14 @@ impl OpenApi {
                 match hash.filter(|hash| !hash.is_empty()) {
                     Some(hash) if hash != group_version.hash => Ok(moved(path, &group_version.hash)),
                     Some(_) => {
-                        let mut response = group_version.document(form)?.respond(if_none_match);
+                        let mut response = group_version.document(form, schemas)?.respond(if_none_match);
                         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(UNTIL_IT_CHANGES));
                         Ok(response)
                     }
-                    None => Ok(group_version.document(form)?.respond(if_none_match)),
+                    None => Ok(group_version.document(form, schemas)?.respond(if_none_match)),
                 }
             }
-            OpenApiTarget::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?)?.respond(if_none_match)),
+            OpenApiTarget::V2 => Ok(self.v2(negotiate::one_of(accept, V2_FORMS)?, schemas)?.respond(if_none_match)),
         }
     }
 
@@ -173,11 +176,12 @@ impl OpenApi {
         })
     }
 
-    fn v2(&self, form: Encoding) -> Result<Document, ApiError> {
-        let make = || book::v2(self.chapters.values().map(|group_version| group_version.v2()), self.hash(), form);
-        // One group version at a time is a tree. The text of all is copied once at the end.
+    fn v2(&self, form: Encoding, schemas: &Schemas) -> Result<Document, ApiError> {
+        let make =
+            || book::v2(self.chapters.values().flat_map(|group_version| group_version.v2(schemas)), self.hash(), form);
+        // One batch of kinds at a time is a tree. The text of all is copied once at the end.
         let bytes = || {
-            let tree = self.chapters.values().map(|group_version| group_version.tree_bytes()).max().unwrap_or(0);
+            let tree = self.chapters.values().map(|group_version| group_version.batch_tree_bytes()).max().unwrap_or(0);
             tree + 2 * self.chapters.values().map(|group_version| group_version.text_bytes()).sum::<usize>()
         };
         match &self.v2 {

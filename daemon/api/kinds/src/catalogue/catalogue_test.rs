@@ -8,6 +8,7 @@ use hanse_schema::structural::schema::Schema;
 use serde_json::{Value, json};
 
 use super::{Catalogue, CustomKind};
+use crate::outline::{SchemaSize, Schemas};
 use crate::{discovery, openapi};
 use hanse_api_http::body::Response;
 use hanse_api_http::memory::{self, Account, Pool};
@@ -64,7 +65,7 @@ fn defined(group: &'static str, version: &'static str, plural: &str, content: u8
         deprecation: None,
         rules: KINDS[0].rules,
     };
-    CustomKind { kind: Arc::new(kind), digest: [content; 32] }
+    CustomKind { kind: Arc::new(kind), digest: [content; 32], size: SchemaSize::default() }
 }
 
 /// A schema with every word that a definition can use.
@@ -105,7 +106,7 @@ fn discovered(catalogue: &Catalogue, place: discovery::DiscoveryTarget<'_>) -> V
 }
 
 fn opened(catalogue: &Catalogue, place: openapi::OpenApiTarget<'_>) -> Value {
-    json(catalogue.openapi(place, None, None).unwrap())
+    json(catalogue.openapi(place, &Schemas::default(), None, None).unwrap())
 }
 
 fn hash(catalogue: &Catalogue, path: &str) -> String {
@@ -200,7 +201,7 @@ fn what_a_definition_serves_is_part_of_the_hash() {
     let kind = defined("a.io", "v1", "cats", 1);
     let mut less = Arc::try_unwrap(defined("a.io", "v1", "cats", 1).kind).unwrap();
     less.verbs = &[Verb::Delete, Verb::Get, Verb::List, Verb::Watch];
-    let less = CustomKind { kind: Arc::new(less), digest: kind.digest };
+    let less = CustomKind { kind: Arc::new(less), ..kind };
     let path = "apis/a.io/v1";
     assert_ne!(hash(&Catalogue::new(&[kind]), path), hash(&Catalogue::new(&[less]), path));
 }
@@ -230,7 +231,8 @@ fn v2_holds_built_in_and_custom_kinds() {
     }
     // A second one with the same kinds has the same tag.
     let tag = |kinds: &[CustomKind]| {
-        let response = Catalogue::new(kinds).openapi(openapi::OpenApiTarget::V2, None, None).unwrap();
+        let response =
+            Catalogue::new(kinds).openapi(openapi::OpenApiTarget::V2, &Schemas::default(), None, None).unwrap();
         response.headers()["etag"].clone()
     };
     let (cats, dogs) = (defined("a.io", "v1", "cats", 1), defined("a.io", "v1", "dogs", 1));
@@ -244,11 +246,24 @@ fn the_request_that_builds_a_document_needs_the_memory_for_it() {
     let catalogue = Catalogue::new(&kinds);
     let within = |pool_bytes: usize, place: openapi::OpenApiTarget<'_>| {
         let charge = Pool::new(pool_bytes, "requests").charge(&Account::default(), &Account::default());
-        memory::sync_scope(Some(charge), || catalogue.openapi(place, None, None).err().map(|refusal| refusal.code()))
+        memory::sync_scope(Some(charge), || {
+            catalogue.openapi(place, &Schemas::default(), None, None).err().map(|refusal| refusal.code())
+        })
     };
     let v3 = openapi::OpenApiTarget::Document("apis/many.io/v1", None);
     assert_eq!(within(1 << 20, openapi::OpenApiTarget::V2), Some(413));
     assert_eq!(within(1 << 20, v3), Some(413));
     assert_eq!(within(8 << 20, v3), None);
     assert_eq!(within(1 << 20, v3), None, "the document is cached");
+}
+
+/// As one tree, these kinds would need more than a request may hold.
+#[test]
+fn a_large_group_version_is_built_in_batches() {
+    let kinds: Vec<CustomKind> = (0..40).map(|number| defined("more.io", "v1", &format!("k{number}s"), 1)).collect();
+    let charge = Pool::new(6 << 20, "requests").charge(&Account::default(), &Account::default());
+    let place = openapi::OpenApiTarget::Document("apis/more.io/v1", None);
+    let document = memory::sync_scope(Some(charge), || opened(&Catalogue::new(&kinds), place));
+    let kinds: Vec<Arc<Kind>> = kinds.into_iter().map(|own| own.kind).collect();
+    assert_eq!(Some(document), hanse_schema::openapi::document(&kinds, "more.io", "v1"));
 }

@@ -20,6 +20,21 @@ pub(super) fn v3(document: &Value, hash: &str, form: Encoding) -> Document {
     Document::named(content_type, hash, bytes)
 }
 
+/// Joins v3 documents of one group version as JSON. Of schemas with the same name, the first wins.
+pub(super) fn v3_json(documents: impl Iterator<Item = Value>, hash: &str) -> Document {
+    let entries = |value: &mut Value| value.as_object_mut().map(std::mem::take).unwrap_or_default();
+    let (mut start, mut names, mut parts) = (String::new(), BTreeSet::new(), Parts::default());
+    for mut document in documents {
+        start = format!(r#"{{"openapi":{},"info":{},"paths":{{"#, document["openapi"], document["info"]);
+        let mut schemas = entries(&mut document["components"]["schemas"]);
+        schemas.retain(|name, _| names.insert(name.clone()));
+        parts.add_json(entries(&mut document["paths"]), schemas);
+    }
+    let bytes =
+        [start.as_bytes(), &parts.paths, br#"},"components":{"schemas":{"#, &parts.definitions, b"}}}"].concat();
+    Document::named(JSON, hash, Bytes::from(bytes))
+}
+
 /// Builds the v2 document by concatenating the contributions of all group versions. Of schemas with the same name, the
 /// first wins.
 pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: Encoding) -> Document {
@@ -41,7 +56,7 @@ pub(super) fn v2(shares: impl Iterator<Item = Option<Share>>, hash: &str, form: 
     Document::named(content_type, hash, Bytes::from(bytes))
 }
 
-/// The encoded paths and definitions of a v2 document under construction.
+/// The encoded paths and definitions of a document under construction.
 #[derive(Default)]
 struct Parts {
     paths: Vec<u8>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_schema::kind::{Kind, Shape};
+use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::openapi::{self, group_versions, v2::Share};
 use serde_json::{Value, json};
@@ -12,13 +12,14 @@ use sha2::{Digest, Sha256};
 use super::{Encoding, StaticDocuments, book, cached, hex};
 use crate::document::Document;
 use crate::openapi::CustomKind;
-use hanse_api_http::memory;
+use crate::outline::{SchemaSize, Schemas};
 use hanse_api_http::status::ApiError;
 
 /// One group and version.
 #[derive(Debug)]
 pub(super) struct GroupVersion {
-    kinds: Vec<Arc<Kind>>,
+    /// Built-in kinds have a digest of zeros.
+    kinds: Vec<CustomKind>,
     /// The hash in the document's URL. Changes whenever the document changes.
     pub(super) hash: String,
     source: Source,
@@ -38,7 +39,10 @@ enum Source {
 /// The group versions of the built-in kinds, by path.
 pub(super) fn built_in() -> BTreeMap<String, Arc<GroupVersion>> {
     let chapters = group_versions(KINDS.iter()).into_iter().map(|(group, version)| {
-        let kinds = KINDS.iter().filter(|kind| kind.group == group && kind.version == version).cloned().collect();
+        let kinds = KINDS.iter().filter(|kind| kind.group == group && kind.version == version);
+        let kinds = kinds
+            .map(|kind| CustomKind { kind: Arc::clone(kind), digest: [0; 32], size: SchemaSize::default() })
+            .collect();
         let path = openapi::path(group, version);
         let hash = hex(&Sha256::digest(format!("{BUILT_IN_DIGEST} {path}")));
         (path, Arc::new(GroupVersion { kinds, hash, source: Source::Kept(Box::default()) }))
@@ -64,12 +68,12 @@ impl GroupVersion {
         let mut digest = Sha256::new();
         digest.update(format!("{FORM} {path} {}\n", base.map_or("", |base| &base.hash)));
         for defined in further {
-            if kinds.iter().any(|kind| kind.plural == defined.kind.plural) {
+            if kinds.iter().any(|known| known.kind.plural == defined.kind.plural) {
                 continue;
             }
             digest.update(served(&defined.kind));
             digest.update(defined.digest);
-            kinds.push(Arc::clone(&defined.kind));
+            kinds.push(defined.clone());
         }
         Self { kinds, hash: hex(&digest.finalize()), source: Source::DocumentCache }
     }
@@ -83,47 +87,57 @@ impl GroupVersion {
     }
 
     /// The v3 document. It has the same hash in every encoding.
-    pub(super) fn document(&self, form: Encoding) -> Result<Document, ApiError> {
-        match &self.source {
-            Source::Kept(kept) => Ok(kept.get(form, || self.made(form)).clone()),
-            Source::DocumentCache => {
-                cached((self.hash.clone(), form), || self.tree_bytes() + self.text_bytes(), || self.made(form))
+    pub(super) fn document(&self, form: Encoding, schemas: &Schemas) -> Result<Document, ApiError> {
+        let key = || (self.hash.clone(), form);
+        let whole = || book::v3(&v3(&self.kinds, schemas), &self.hash, form);
+        match (&self.source, form) {
+            (Source::Kept(kept), _) => Ok(kept.get(form, whole).clone()),
+            (Source::DocumentCache, Encoding::Json) => {
+                let batches = self.kinds.chunks(BATCH_KINDS).map(|batch| v3(batch, schemas));
+                cached(key(), || self.batch_tree_bytes() + 2 * self.text_bytes(), || book::v3_json(batches, &self.hash))
             }
-            Source::Outline(document) => Ok(book::v3(document, &self.hash, form)),
+            (Source::DocumentCache, Encoding::Protobuf) => {
+                cached(key(), || tree_bytes(&self.kinds) + self.text_bytes(), whole)
+            }
+            (Source::Outline(document), _) => Ok(book::v3(document, &self.hash, form)),
         }
     }
 
-    /// An estimate of the memory of the document as a tree of values.
-    pub(super) fn tree_bytes(&self) -> usize {
-        self.kinds.iter().map(|kind| OPERATIONS_TREE_BYTES + memory::tree_bytes(custom_schema(kind))).sum()
+    /// An estimate of the memory of the largest batch as a tree of values.
+    pub(super) fn batch_tree_bytes(&self) -> usize {
+        self.kinds.chunks(BATCH_KINDS).map(tree_bytes).max().unwrap_or(0)
     }
 
     /// An estimate of the length of the encoded document.
     pub(super) fn text_bytes(&self) -> usize {
-        self.kinds.iter().map(|kind| OPERATIONS_TEXT_BYTES + custom_schema(kind).len()).sum()
+        self.kinds.iter().map(|kind| OPERATIONS_TEXT_BYTES + kind.size.text_bytes).sum()
     }
 
-    /// This group version's contribution to the v2 document.
-    pub(super) fn v2(&self) -> Option<Share> {
-        let first = self.kinds.first()?;
-        openapi::v2::share(&self.kinds, &first.group, &first.version)
-    }
-
-    fn made(&self, form: Encoding) -> Document {
-        let first = self.kinds.first();
-        let document = first.and_then(|kind| openapi::document(&self.kinds, &kind.group, &kind.version));
-        book::v3(&document.unwrap_or_default(), &self.hash, form)
+    /// This group version's contributions to the v2 document, one for each batch.
+    pub(super) fn v2(&self, schemas: &Schemas) -> impl Iterator<Item = Option<Share>> {
+        self.kinds.chunks(BATCH_KINDS).map(move |batch| {
+            let first = &batch.first()?.kind;
+            openapi::v2::share(&described(batch, schemas), &first.group, &first.version)
+        })
     }
 }
 
-/// The JSON of a CRD's schema; empty for a built-in kind.
-fn custom_schema(kind: &Kind) -> &[u8] {
-    match &kind.shape {
-        Shape::Structural(custom) => custom.document.text().as_bytes(),
-        Shape::Typed(_) => &[],
-    }
+/// The v3 document of kinds of one group version.
+fn v3(kinds: &[CustomKind], schemas: &Schemas) -> Value {
+    let kinds = described(kinds, schemas);
+    kinds.first().and_then(|first| openapi::document(&kinds, &first.group, &first.version)).unwrap_or_default()
 }
 
+fn described(kinds: &[CustomKind], schemas: &Schemas) -> Vec<Arc<Kind>> {
+    kinds.iter().map(|own| schemas.described(own).unwrap_or_else(|| Arc::clone(&own.kind))).collect()
+}
+
+fn tree_bytes(kinds: &[CustomKind]) -> usize {
+    kinds.iter().map(|kind| OPERATIONS_TREE_BYTES + kind.size.tree_bytes).sum()
+}
+
+/// The number of kinds that are a tree of values at a time while a document is built.
+const BATCH_KINDS: usize = 16;
 /// The operations of one kind, about 700 values, as a tree and as text.
 const OPERATIONS_TREE_BYTES: usize = 144 << 10;
 const OPERATIONS_TEXT_BYTES: usize = 20 << 10;
@@ -147,14 +161,14 @@ const BUILT_IN_DIGEST: &str = "849614162D9C12FD39234103C5F9831C5ADCBD3BB02581A4E
 mod tests {
     use sha2::{Digest, Sha256};
 
-    use super::{BUILT_IN_DIGEST, Encoding, built_in, hex};
+    use super::{BUILT_IN_DIGEST, Encoding, Schemas, built_in, hex};
 
     #[test]
     fn the_digest_is_that_of_the_built_in_documents() {
         let mut digest = Sha256::new();
-        built_in()
-            .values()
-            .for_each(|group_version| digest.update(group_version.document(Encoding::Json).unwrap().bytes()));
+        built_in().values().for_each(|group_version| {
+            digest.update(group_version.document(Encoding::Json, &Schemas::default()).unwrap().bytes())
+        });
         assert_eq!(
             hex(&digest.finalize()),
             BUILT_IN_DIGEST,

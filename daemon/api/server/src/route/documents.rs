@@ -22,6 +22,7 @@ use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::catalogue::Catalogue;
+use hanse_api_kinds::outline::Schemas;
 use hanse_api_kinds::{discovery, openapi};
 
 /// Returns the requested document.
@@ -39,17 +40,25 @@ pub(super) async fn respond(
     {
         return Ok(response);
     }
+    let mut schemas = Schemas::default();
     let catalogue = match (place, permit.opened()) {
-        (_, Some(ProviderTarget::Documents(catalogue))) => Arc::clone(catalogue),
+        (_, Some(ProviderTarget::Documents(catalogue, own))) => {
+            schemas.clone_from(own);
+            Arc::clone(catalogue)
+        }
         (RouteTarget::Wildcard, _) => Catalogue::of_only("logicalclusters"),
         (RouteTarget::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
         (RouteTarget::Here(located), _) => {
-            services.crds.catalogue(&*home.read_linearizable().await?, Some(&located.cluster))
+            let state = home.read_linearizable().await?;
+            if matches!(authenticated.request.kind, RequestKind::OpenApi(OpenApiPath::V2 | OpenApiPath::V3(..))) {
+                schemas = services.crds.schemas(&state, &located.cluster)?;
+            }
+            services.crds.catalogue(&state, Some(&located.cluster))?
         }
-        _ => services.crds.catalogue(&home.read_local(), None),
+        _ => services.crds.catalogue(&home.read_local(), None)?,
     };
     match &authenticated.request.kind {
-        RequestKind::OpenApi(path) => described(catalogue, path.clone(), authenticated).await,
+        RequestKind::OpenApi(path) => described(catalogue, schemas, path.clone(), authenticated).await,
         RequestKind::Discovery(path) => discovered(services, &catalogue, path, authenticated),
         _ => Err(ApiError::NoSuchPath),
     }
@@ -76,6 +85,7 @@ fn discovered(
 /// requests.
 async fn described(
     catalogue: Arc<Catalogue>,
+    schemas: Schemas,
     path: OpenApiPath,
     authenticated: &AuthenticatedRequest<'_>,
 ) -> Result<Response, ApiError> {
@@ -96,7 +106,7 @@ async fn described(
                 openapi::OpenApiTarget::Document(&document, hash.as_deref())
             }
         };
-        catalogue.openapi(place, accept.as_deref(), known.as_deref())
+        catalogue.openapi(place, &schemas, accept.as_deref(), known.as_deref())
     };
     let charge = memory::charge();
     let done = tokio::task::spawn_blocking(move || memory::sync_scope(charge, work)).await;

@@ -26,12 +26,13 @@ use hanse_api_http::status::{ApiError, Subject, qualified};
 use hanse_api_kinds::binding::{Binding, Claim, EXPORT_LABEL, Reach, crd_by_identity, crd_key, hashed};
 use hanse_api_kinds::catalogue::Catalogue;
 use hanse_api_kinds::crds::ServedKind;
+use hanse_api_kinds::outline::Schemas;
 use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
 
 /// The documents or the resource that a provider's request is served from.
 pub(crate) enum ProviderTarget {
-    Documents(Arc<Catalogue>),
+    Documents(Arc<Catalogue>, Schemas),
     Resource(ServedKind, Box<Claim>),
 }
 
@@ -101,7 +102,7 @@ impl Provider {
         let path = match &authenticated.request.kind {
             RequestKind::Resource(path) => path,
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => {
-                return Ok(ProviderTarget::Documents(scope.catalogue()));
+                return scope.catalogue().map(|(catalogue, schemas)| ProviderTarget::Documents(catalogue, schemas));
             }
             _ => return Err(ApiError::NoSuchPath),
         };
@@ -268,7 +269,7 @@ impl Scope<'_> {
         }
     }
 
-    fn catalogue(&self) -> Arc<Catalogue> {
+    fn catalogue(&self) -> Result<(Arc<Catalogue>, Schemas), ApiError> {
         let mut keys: Vec<Key> = match self.consumer {
             Some(_) => self.bindings.iter().flat_map(|binding| binding.crds()).collect(),
             None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::fixture::{Region, Reply, apply, region};
 use crate::hook::{Certificate, Hook, Replied};
 
-const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+pub(crate) const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const V1: &str = "/apis/example.com/v1/namespaces/default/crontabs";
 
 /// A CRD with two versions, one of which is the storage version.

@@ -3,6 +3,7 @@
 use hanse_api_http::body::Response;
 use serde_json::{Value, json};
 
+use crate::crds::{CRDS, crd};
 use crate::fixture::{MAPS, Region, read, region_within, request};
 
 const ALICE: (&str, &str) = ("authorization", "Bearer alice");
@@ -164,4 +165,17 @@ async fn unread_errors_count_for_their_user() {
     }
     assert_eq!((codes[0], codes[4]), (422, 429));
     drop(held);
+}
+
+#[tokio::test]
+async fn openapi_reads_the_schema_of_each_version_from_the_stored_crd() {
+    let (region, mut crd) = (small_region().await, crd("v1"));
+    crd["spec"]["versions"][1]["schema"]["openAPIV3Schema"]["properties"]["later"] = json!({"type": "boolean"});
+    region.post(CRDS, &crd).await.expect(201);
+    for (version, later) in [("v1", Value::Null), ("v2", json!({"type": "boolean"}))] {
+        let document =
+            region.send(&format!("GET /openapi/v3/apis/example.com/{version}"), &[ALICE], "").await.expect(200);
+        let fields = &document["components"]["schemas"][format!("com.example.{version}.CronTab")]["properties"];
+        assert_eq!((&fields["spec"]["type"], &fields["later"]), (&json!("object"), &later));
+    }
 }
