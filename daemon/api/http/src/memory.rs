@@ -108,9 +108,9 @@ pub fn reserve_list(items: usize, bytes: impl FnOnce() -> usize) -> Result<(), A
     charged(|charge| charge.grow(items * ITEM_BYTES + (bytes() / 4).min(charge.bytes_max() / 4)))
 }
 
-/// Counts the request or response of a webhook, or the parameters of a policy. Their sum uses what the request has
-/// reserved already, so that an ordinary call takes nothing and the largest object can still be admitted. Bytes that
-/// were refused stay in the sum.
+/// Counts the request or response of a webhook, the parameters of a policy, or what defaults and conversions add to a
+/// stored object. Their sum uses what the request has reserved already, so that an ordinary call takes nothing and the
+/// largest object can still be admitted. Bytes that were refused stay in the sum.
 ///
 /// # Errors
 /// As [`reserve`].

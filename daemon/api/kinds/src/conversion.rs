@@ -17,6 +17,7 @@ use serde_json::{Map, Value, json};
 use crate::stored_object;
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_egress::{Egress, Post};
+use hanse_api_http::memory::{reserve_call, tree_bytes};
 use hanse_api_http::status::ApiError;
 
 /// Calls the webhooks for one request.
@@ -38,6 +39,7 @@ impl Converter {
     ///
     /// # Errors
     /// 500 if a conversion rule fails, the webhook call fails, or its response is not a conversion of these objects.
+    /// Those of [`reserve_call`], for what the objects grow by: the caller counts them as they were.
     pub async fn convert(
         &self,
         custom: &Custom,
@@ -50,7 +52,10 @@ impl Converter {
             return Ok(objects);
         }
         let Some(webhook) = &custom.conversion else {
+            let size =
+                |object: &Value| if custom.rules.is_empty() { 0 } else { tree_bytes(object.to_string().as_bytes()) };
             for index in others {
+                let before = size(&objects[index]);
                 let converted = custom.rules.convert(&mut objects[index], api_version);
                 converted.map_err(|why| {
                     ApiError::Unknown(format!(
@@ -58,6 +63,7 @@ impl Converter {
                         objects[index]["metadata"]["name"]
                     ))
                 })?;
+                reserve_call(size(&objects[index]).saturating_sub(before))?;
             }
             return Ok(objects);
         };
@@ -94,8 +100,12 @@ impl Converter {
             "request": {"uid": uid, "desiredAPIVersion": api_version, "objects": objects},
         });
         let (endpoint, body) = (Arc::new(endpoint), Bytes::from(review.to_string()));
+        let given = tree_bytes(&body);
         let post = Post { endpoint, cluster, body, timeout: TIMEOUT, reports_timeout: false };
-        let response = self.egress.post(post).await.map_err(|error| failed(error.to_string()))?;
+        let response = self.egress.post(post).await;
+        // Also after a failure, so that a response for which memory was lacking is a refusal.
+        reserve_call(response.as_deref().map_or(0, tree_bytes).saturating_sub(given))?;
+        let response = response.map_err(|error| failed(error.to_string()))?;
         let converted =
             if version == "v1" { read(&response, &uid, objects.len()) } else { read_v1beta1(&response, objects.len()) };
         converted.map_err(failed)

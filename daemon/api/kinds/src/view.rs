@@ -112,7 +112,7 @@ impl View {
     /// The bytes that are served for an object.
     ///
     /// # Errors
-    /// The conversion failed.
+    /// The conversion failed; those of [`memory::reserve_call`].
     pub async fn bytes(&self, object: &Object) -> Result<Bytes, ApiError> {
         if self.passes(object) {
             return Ok(object.bytes());
@@ -192,7 +192,8 @@ impl View {
         let desired = self.found.kind.api_version();
         let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != desired).collect();
         for value in &mut values {
-            restore_in_own_version(custom, value);
+            // A CRD may have gained a large default after many small objects were stored.
+            memory::reserve_call(restore_in_own_version(custom, value))?;
         }
         let mut values = self.converter.convert(custom, &desired, values).await?;
         for (value, _) in values.iter_mut().zip(is_other).filter(|(_, is_other)| *is_other) {
@@ -227,10 +228,10 @@ fn lacks_default_status(custom: &Custom, object: &Object) -> bool {
 }
 
 /// Prunes and defaults an object by the schema of its own version, whether or not that version is served.
-fn restore_in_own_version(custom: &Custom, value: &mut Value) {
-    if let Some(version) = value["apiVersion"].as_str().and_then(|version| custom.version(version)) {
-        structural::decode::restore(value, &version.schema);
-    }
+/// Returns the memory that the defaults added.
+fn restore_in_own_version(custom: &Custom, value: &mut Value) -> usize {
+    let version = value["apiVersion"].as_str().and_then(|version| custom.version(version));
+    version.map_or(0, |version| structural::decode::restore(value, &version.schema))
 }
 
 /// The only object that a conversion of one gives.

@@ -80,10 +80,10 @@ pub(crate) fn read(
 
 /// Prunes and defaults a stored or converted object with this schema, which may have changed since the object was
 /// written. Drops mistyped metadata, and stops defaulting at the size limit. Orders keys as decoding does, so that
-/// equal objects have equal bytes regardless of their origin.
-pub fn restore(value: &mut Value, schema: &Schema) {
+/// equal objects have equal bytes regardless of their origin. Returns the memory that the defaults added.
+pub fn restore(value: &mut Value, schema: &Schema) -> usize {
     conform(value, schema);
-    let _as_far_as_it_goes = default::apply(value, schema);
+    default::apply_within_limit(value, schema)
 }
 
 /// Like [`restore`], without defaulting: a converted object has the defaults of the version that it is stored in.

@@ -42,6 +42,13 @@ pub fn apply(value: &mut Value, schema: &Schema) -> Result<(), TooLarge> {
     fill(value, schema, &mut Budget { bytes: DEFAULTS_BYTES_MAX })
 }
 
+/// Like [`apply`], but stops at the size limit without an error. Returns an upper estimate of the memory that it added.
+pub(super) fn apply_within_limit(value: &mut Value, schema: &Schema) -> usize {
+    let mut budget = Budget { bytes: DEFAULTS_BYTES_MAX };
+    let _as_far_as_it_goes = fill(value, schema, &mut budget);
+    MEMORY_PER_WEIGHT * (DEFAULTS_BYTES_MAX - budget.bytes)
+}
+
 fn fill(value: &mut Value, schema: &Schema, budget: &mut Budget) -> Result<(), TooLarge> {
     match value {
         Value::Object(map) => fill_map(map, schema, budget),
@@ -117,5 +124,7 @@ fn weight(value: &Value) -> usize {
 }
 
 const VALUE_BYTES: usize = 32;
+/// An entry of a map takes this many times its [`weight`].
+const MEMORY_PER_WEIGHT: usize = 3;
 /// Larger than any object that is stored.
 const DEFAULTS_BYTES_MAX: usize = 8 << 20;

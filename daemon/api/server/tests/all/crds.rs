@@ -13,7 +13,7 @@ use crate::fixture::{Region, Reply, apply, region};
 use crate::hook::{Certificate, Hook, Replied};
 
 pub(crate) const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-const V1: &str = "/apis/example.com/v1/namespaces/default/crontabs";
+pub(crate) const V1: &str = "/apis/example.com/v1/namespaces/default/crontabs";
 
 /// A CRD with two versions, one of which is the storage version.
 pub(crate) fn crd(stored: &str) -> Value {

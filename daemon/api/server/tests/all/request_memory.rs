@@ -1,10 +1,15 @@
 //! A daemon with 64 MiB has 8 MiB for requests, 6 MiB of them for one, and 4 MiB for watches.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
 use hanse_api_http::body::Response;
+use hanse_base::net::BoxFuture;
 use serde_json::{Value, json};
 
-use crate::crds::{CRDS, crd};
+use crate::crds::{CRDS, V1, crd, crontab};
 use crate::fixture::{MAPS, Region, read, region_within, request};
+use crate::hook::{Certificate, Hook, Replied};
 
 const ALICE: (&str, &str) = ("authorization", "Bearer alice");
 const BOB: (&str, &str) = ("authorization", "Bearer bob");
@@ -178,4 +183,35 @@ async fn openapi_reads_the_schema_of_each_version_from_the_stored_crd() {
         let fields = &document["components"]["schemas"][format!("com.example.{version}.CronTab")]["properties"];
         assert_eq!((&fields["spec"]["type"], &fields["later"]), (&json!("object"), &later));
     }
+}
+
+#[tokio::test]
+async fn a_list_costs_the_defaults_that_its_objects_gain() {
+    let region = small_region().await;
+    region.post(CRDS, &crd("v1")).await.expect(201);
+    for number in 0..30 {
+        region.post(V1, &crontab("v1", &format!("c{number}"))).await.expect(201);
+    }
+    let mut versions = crd("v1")["spec"]["versions"].take();
+    let zeros = json!({"type": "array", "items": {"type": "integer"}, "default": vec![0; 3_000]});
+    versions[0]["schema"]["openAPIV3Schema"]["properties"]["zeros"] = zeros;
+    region.merge(&format!("{CRDS}/crontabs.example.com"), &json!({"spec": {"versions": versions}})).await.expect(200);
+    region.send(&format!("GET {V1}"), &[ALICE], "").await.failure(413);
+    let page = region.send(&format!("GET {V1}?limit=2"), &[ALICE], "").await.expect(200);
+    assert_eq!(page["items"][1]["zeros"][2_999], 0);
+}
+
+#[tokio::test]
+async fn the_response_of_a_conversion_webhook_costs_its_values() {
+    let answer = |_: Value| -> BoxFuture<'static, Replied> {
+        let reply: Replied = (200, Vec::new(), Bytes::from(json!({"padding": vec![0; 40_000]}).to_string()));
+        Box::pin(std::future::ready(reply))
+    };
+    let (region, hook) = (small_region().await, Hook::start(Certificate::Server, true, Arc::new(answer)).await);
+    let mut crd = crd("v1");
+    let webhook = json!({"clientConfig": hook.client_config(), "conversionReviewVersions": ["v1"]});
+    crd["spec"]["conversion"] = json!({"strategy": "Webhook", "webhook": webhook});
+    region.post(CRDS, &crd).await.expect(201);
+    region.post(V1, &crontab("v1", "c")).await.expect(201);
+    region.send(&format!("GET {}/c", V1.replace("v1", "v2")), &[ALICE], "").await.failure(413);
 }
