@@ -20,7 +20,7 @@ use crate::activation::{Activation, Props, resource_target};
 use crate::attributes::{Attributes, Operation};
 use crate::authorizer;
 use crate::expression::{Expression, POLICY_COST_MAX};
-use crate::policy::params;
+use crate::policy::params::{self, Failure};
 use crate::policy::validating::details;
 use crate::policy::{AdmissionPolicies, MUTATING, MUTATING_BINDINGS, Policy, PolicyBinding, binds, namespace_of};
 use crate::reinvocation::Round;
@@ -112,7 +112,7 @@ impl AdmissionPolicies {
         let mut invocations = Vec::new();
         for (policy, bindings) in self.bound(state, &attributes.origin, MUTATING, MUTATING_BINDINGS) {
             let found = invoked(attributes, operation, state, &policy, &bindings, &mut errors);
-            invocations.extend(found.await);
+            invocations.extend(found.await?);
         }
         let namespace = namespace_of(attributes);
         let mut any = false;
@@ -142,14 +142,14 @@ async fn invoked(
     policy: &Arc<Policy>,
     bindings: &[Arc<PolicyBinding>],
     errors: &mut Vec<PolicyError>,
-) -> Vec<Invocation> {
+) -> Result<Vec<Invocation>, ApiError> {
     let mut misconfigured = |binding: Option<&PolicyBinding>, why: String| {
         let what = if binding.is_some() { "binding" } else { "policy" };
         errors.extend(PolicyError::new(policy, binding, &format!("failed to configure {what}: {why}"), false));
     };
     let matched = policy.criteria.matches(attributes, operation).map_err(|failure| failure.message());
     let kind = match matched {
-        Ok(None) => return Vec::new(),
+        Ok(None) => return Ok(Vec::new()),
         Ok(Some(kind)) => params::find(attributes, state, policy.param_kind.as_ref()).map(|found| (kind, found)),
         Err(why) => Err(why),
     };
@@ -157,7 +157,7 @@ async fn invoked(
         Ok(both) => both,
         Err(why) => {
             misconfigured(None, why);
-            return Vec::new();
+            return Ok(Vec::new());
         }
     };
     let mut invocations = Vec::new();
@@ -165,7 +165,7 @@ async fn invoked(
         let params = match binds(binding, attributes, operation) {
             Ok(false) => continue,
             Ok(true) => params::collect(attributes, state, found.as_ref(), binding.param_ref.as_ref()).await,
-            Err(why) => Err(why),
+            Err(why) => Err(Failure::Misconfigured(why)),
         };
         match params {
             Ok(params) => invocations.extend(params.into_iter().map(|param| Invocation {
@@ -174,10 +174,11 @@ async fn invoked(
                 param,
                 kind: Arc::clone(&kind),
             })),
-            Err(why) => misconfigured(Some(binding), why),
+            Err(Failure::Misconfigured(why)) => misconfigured(Some(binding), why),
+            Err(Failure::Refused(refusal)) => return Err(refusal),
         }
     }
-    invocations
+    Ok(invocations)
 }
 
 /// The inputs of one run of an invocation.

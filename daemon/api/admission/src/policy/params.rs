@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::attributes::Attributes;
 use hanse_api_http::memory::{reserve_call, tree_bytes};
+use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::view::View;
@@ -44,6 +45,29 @@ pub(crate) enum Source {
     Stored(ServedKind),
     /// In the published copies of the policy's bindings.
     Copied,
+}
+
+/// Why a binding's policy cannot be evaluated.
+pub(crate) enum Failure {
+    /// The policy's `failurePolicy` decides.
+    Misconfigured(String),
+    /// Memory is lacking. The request is refused, or a user could evade a policy by filling his own share.
+    Refused(ApiError),
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self::Misconfigured(why)
+    }
+}
+
+impl From<ApiError> for Failure {
+    fn from(failure: ApiError) -> Self {
+        match failure {
+            ApiError::TooLarge(_) | ApiError::TooManyRequests(_) => Self::Refused(failure),
+            other => Self::Misconfigured(other.message()),
+        }
+    }
 }
 
 impl ParamKind {
@@ -107,20 +131,20 @@ pub(crate) fn find(
 /// null.
 ///
 /// # Errors
-/// `paramRef` cannot be resolved, or selects nothing while `parameterNotFoundAction` is `Deny`.
+/// `paramRef` cannot be resolved, or selects nothing while `parameterNotFoundAction` is `Deny`. Memory is lacking.
 pub(crate) async fn collect(
     attributes: &Attributes<'_>,
     state: &State,
     source: Option<&Source>,
     reference: Option<&ParamRef>,
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, Failure> {
     let (Some(source), Some(reference)) = (source, reference) else { return Ok(vec![Value::Null]) };
     let params = match source {
         Source::Stored(found) => stored(attributes, state, found, reference).await?,
         Source::Copied => copied(attributes, reference)?,
     };
     if params.is_empty() && reference.denies {
-        return Err("no params found for policy binding with `Deny` parameterNotFoundAction".to_owned());
+        return Err("no params found for policy binding with `Deny` parameterNotFoundAction".to_owned().into());
     }
     Ok(params)
 }
@@ -142,22 +166,22 @@ async fn stored(
     state: &State,
     found: &ServedKind,
     reference: &ParamRef,
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, Failure> {
     let (kind, cluster) = (&found.kind, &attributes.origin.cluster);
     let namespace = reference.namespace(kind.namespaced, attributes)?;
     let resource = kind.storage_name();
     let mut objects = Vec::new();
     match &reference.selector {
-        None if reference.name.is_empty() => return Err("one of name or selector must be provided".to_owned()),
+        None if reference.name.is_empty() => return Err("one of name or selector must be provided".to_owned().into()),
         Some(_) if !reference.name.is_empty() => {
-            return Err("paramRef.name and paramRef.selector are mutually exclusive".to_owned());
+            return Err("paramRef.name and paramRef.selector are mutually exclusive".to_owned().into());
         }
         None => {
             let key = Key::new(&resource, cluster, namespace, &reference.name).ok();
             objects.extend(key.and_then(|key| state.get(&key)).map(Arc::clone));
         }
         Some(selector) => {
-            let selector = selector.as_ref().map_err(Clone::clone)?;
+            let selector = selector.as_ref().map_err(String::clone)?;
             let namespace = kind.namespaced.then(|| namespace.to_owned());
             let scope = Scope { resource, cluster: Some(cluster.clone()), namespace };
             let chosen = state.list(&scope, None).map(|(_, object)| object).filter(|object| {
@@ -170,8 +194,8 @@ async fn stored(
     let view = View::new(found.clone(), attributes.context.converter());
     let mut params = Vec::with_capacity(objects.len());
     for object in objects {
-        reserve_call(tree_bytes(&object.text())).map_err(|failure| failure.message())?;
-        let value = view.value(&object).await.map_err(|failure| failure.message())?;
+        reserve_call(tree_bytes(&object.text()))?;
+        let value = view.value(&object).await?;
         params.push(from_stored(kind, value));
     }
     Ok(params)

@@ -11,8 +11,9 @@ use crate::activation::{Activation, Props, resource_target};
 use crate::attributes::{Attributes, Operation};
 use crate::authorizer;
 use crate::expression::{Expression, OutOfBudget, POLICY_COST_MAX};
+use crate::policy::params::{self, Failure};
 use crate::policy::{
-    AdmissionPolicies, BOOL, Policy, PolicyBinding, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of, params,
+    AdmissionPolicies, BOOL, Policy, PolicyBinding, VALIDATING, VALIDATING_BINDINGS, binds, namespace_of,
 };
 use crate::review::VersionedObjects;
 use crate::version;
@@ -187,21 +188,23 @@ impl Evaluator<'_> {
                 Ok(true) => {
                     params::collect(self.attributes, self.state, kind.as_ref(), binding.param_ref.as_ref()).await
                 }
-                Err(why) => Err(why),
+                Err(why) => Err(Failure::Misconfigured(why)),
             };
             let params = match params {
                 Ok(params) => params,
-                Err(why) => {
+                Err(Failure::Refused(refusal)) => return Err(refusal),
+                Err(Failure::Misconfigured(why)) => {
                     outcome.refused.extend(misconfigured(Some(binding), why));
                     continue;
                 }
             };
             let shown = match &mut shown {
                 Some(shown) => shown,
-                none => match version::both(self.attributes, self.operation, &matched).await {
+                none => match version::both(self.attributes, self.operation, &matched).await.map_err(Failure::from) {
                     Ok(both) => none.insert(both),
-                    Err(failure) => {
-                        let why = format!("failed to convert object version: {}", failure.message());
+                    Err(Failure::Refused(refusal)) => return Err(refusal),
+                    Err(Failure::Misconfigured(why)) => {
+                        let why = format!("failed to convert object version: {why}");
                         outcome.refused.extend(misconfigured(Some(binding), why));
                         continue;
                     }

@@ -41,7 +41,7 @@ fn binding(kind: &str, name: &str, policy: &str, spec: &Value) -> Value {
     binding
 }
 
-async fn validating(region: &Region, name: &str, spec: &Value, bound: &Value) {
+pub(crate) async fn validating(region: &Region, name: &str, spec: &Value, bound: &Value) {
     let made = policy("ValidatingAdmissionPolicy", name, spec);
     region.post(&format!("{GROUP}/validatingadmissionpolicies"), &made).await.expect(201);
     let mut bound = bound.clone();
@@ -52,7 +52,7 @@ async fn validating(region: &Region, name: &str, spec: &Value, bound: &Value) {
     region.post(&format!("{GROUP}/validatingadmissionpolicybindings"), &made).await.expect(201);
 }
 
-async fn mutating(region: &Region, name: &str, spec: &Value, bound: &Value) {
+pub(crate) async fn mutating(region: &Region, name: &str, spec: &Value, bound: &Value) {
     let made = policy("MutatingAdmissionPolicy", name, spec);
     region.post(&format!("{GROUP}/mutatingadmissionpolicies"), &made).await.expect(201);
     let made = binding("MutatingAdmissionPolicyBinding", &format!("{name}-binding"), name, bound);

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::crds::{CRDS, V1, crd, crontab};
 use crate::fixture::{MAPS, Region, read, region_within, request};
 use crate::hook::{Certificate, Hook, Replied};
+use crate::policies::{mutating, validating};
 
 const ALICE: (&str, &str) = ("authorization", "Bearer alice");
 const BOB: (&str, &str) = ("authorization", "Bearer bob");
@@ -214,4 +215,23 @@ async fn the_response_of_a_conversion_webhook_costs_its_values() {
     region.post(CRDS, &crd).await.expect(201);
     region.post(V1, &crontab("v1", "c")).await.expect(201);
     region.send(&format!("GET {}/c", V1.replace("v1", "v2")), &[ALICE], "").await.failure(413);
+}
+
+#[tokio::test]
+async fn a_policy_is_not_ignored_for_lack_of_memory() {
+    let bound = json!({"paramRef": {"name": "wide", "namespace": "default", "parameterNotFoundAction": "Allow"}});
+    let data: Value = (0..35_000).map(|number| (format!("k{number}"), "v")).collect();
+    for mutates in [false, true] {
+        let region = small_region().await;
+        region.post(MAPS, &json!({"metadata": {"name": "wide"}, "data": data})).await.expect(201);
+        let mut spec = json!({"failurePolicy": "Ignore", "paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}});
+        if mutates {
+            spec["mutations"] = json!([{"patchType": "ApplyConfiguration", "applyConfiguration": {"expression": "Object{data: {'a': 'b'}}"}}]);
+            mutating(&region, "p", &spec, &bound).await;
+        } else {
+            spec["validations"] = json!([{"expression": "false"}]);
+            validating(&region, "p", &spec, &bound).await;
+        }
+        region.send(&format!("POST {MAPS}"), &[ALICE], r#"{"metadata":{"name":"a"}}"#).await.failure(413);
+    }
 }
