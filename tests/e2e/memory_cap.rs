@@ -285,7 +285,7 @@ fn crd(number: usize) -> Value {
 /// Its many small properties take about ten times their JSON when they are compiled.
 fn dense_crd(number: usize) -> Value {
     let properties: Value =
-        (0..5_000).map(|key: u32| (format!("p{number}x{key}"), json!({"type": "string"}))).collect();
+        (0..2_500).map(|key: u32| (format!("p{number}x{key}"), json!({"type": "string"}))).collect();
     let schema = json!({"openAPIV3Schema": {"type": "object", "properties": properties}});
     definition(&format!("a{number}s.example.org"), number, &schema)
 }

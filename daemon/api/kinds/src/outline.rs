@@ -10,7 +10,7 @@ use std::sync::Arc;
 use hanse_api_http::memory::tree_bytes;
 use hanse_schema::crd::compile::Crd;
 use hanse_schema::crd::status;
-use hanse_schema::kind::{Custom, Kind, SchemaText, Shape, Verb};
+use hanse_schema::kind::{Custom, Kind, SchemaText, Shape, Text, Verb};
 use hanse_store::object::Object;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -122,9 +122,12 @@ pub(crate) struct Skimmed {
 
 impl Skimmed {
     pub(crate) fn outline(&self, digest: ContentDigest) -> Outline {
-        let kinds = Crd::compile(&self.spec).map(|crd| crd.kinds()).unwrap_or_default();
-        let kinds = kinds.into_iter().map(|kind| {
+        let Ok(crd) = Crd::compile(&self.spec) else { return Outline { digest, kinds: Vec::new() } };
+        let texts = |texts: &[String]| texts.iter().cloned().map(Text::Owned).collect::<Vec<_>>();
+        let kinds = crd.kinds().into_iter().map(|kind| {
             let size = self.sizes.get(&*kind.version).copied().unwrap_or_default();
+            let (short_names, categories) = (texts(&crd.names.short_names), texts(&crd.names.categories));
+            let kind = Arc::new(Kind { short_names, categories, ..Arc::unwrap_or_clone(kind) });
             CustomKind { kind, digest, size }
         });
         Outline { digest, kinds: kinds.collect() }

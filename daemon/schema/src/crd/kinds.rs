@@ -10,7 +10,8 @@ use crate::kind::{
 use crate::kinds::{ALL_VERBS, NO_RULES};
 
 impl Crd {
-    /// Returns the kinds of the served versions, in the CRD's order.
+    /// Returns the kinds of the served versions, in the CRD's order. They have no short names or categories: only
+    /// discovery needs those, and a copy for each version can be far larger than the CRD.
     #[must_use]
     pub fn kinds(&self) -> Vec<Arc<Kind>> {
         let storage = self.storage().map_or("", |version| &version.name);
@@ -53,7 +54,6 @@ impl Crd {
 
     fn kind(&self, version: &Version, shape: Shape) -> Kind {
         let names = &self.names;
-        let texts = |texts: &[String]| texts.iter().cloned().map(Text::Owned).collect::<Vec<_>>();
         let mut subresources = Vec::new();
         if version.has_status {
             subresources.push(Subresource::Status);
@@ -68,8 +68,8 @@ impl Crd {
             list_kind: names.list_kind.clone().into(),
             plural: names.plural.clone().into(),
             singular: names.singular.clone().into(),
-            short_names: texts(&names.short_names),
-            categories: texts(&names.categories),
+            short_names: Vec::new(),
+            categories: Vec::new(),
             namespaced: self.namespaced,
             subresources,
             verbs: ALL_VERBS,
