@@ -281,9 +281,10 @@ impl Document {
             || self.operations > u32::MAX / 2
     }
 
-    /// Like [`Self::is_long`], with a limit that a large document reaches much earlier.
+    /// Like [`Self::is_long`], with a limit that a large document reaches much earlier. A restart still resends no more
+    /// than was written since the last one, so a link that carries the writes also completes each generation.
     pub(crate) fn is_wasteful(&self) -> bool {
-        self.history_bytes > self.restated_bytes() * 3 / 2 + WASTE_BYTES_MIN
+        self.history_bytes > self.restated_bytes() * 2 + WASTE_BYTES_MIN
     }
 
     /// The history that a restart would leave, nearly.

@@ -209,9 +209,9 @@ fn superseded_large_rows_are_bounded_and_deleted_ones_are_freed_in_every_region(
     };
     let (all, text) = ((0..ROWS).map(|number| format!("w{number}")), "x".repeat(ROW_BYTES));
     step(all.clone().map(|name| create(&name, "root", &name)).collect());
-    for (version, deleting) in [(1, false), (2, false), (3, true)] {
+    for (version, deleting) in [(1, false), (2, false), (3, false), (4, true)] {
         let held = step(all.clone().map(|name| update(&name, version, &text, deleting)).collect());
-        assert!(held < ROWS * ROW_BYTES * 3 / 2 + (2 << 20), "{held} bytes after version {version}");
+        assert!(held < ROWS * ROW_BYTES * 2 + (2 << 20), "{held} bytes after version {version}");
     }
     let finish = |name: String| {
         [Operation::Delete(key("namespaces", &name, "", "default")), Operation::FinishWorkspace { id: id(&name) }]
