@@ -7,15 +7,12 @@ use crate::kind::{Kind, Selectable, SelectableField, Text};
 use crate::structural::schema::Schema;
 use crate::validate::at;
 use std::borrow::Cow;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 /// A field selector for objects of one kind. All its terms must hold; without terms it selects everything.
 #[derive(Clone, Debug, Default)]
 pub struct Selector {
     terms: Vec<Term>,
-    /// The schema of a custom resource. An object that predates a default is served with that default, so selectors
-    /// must see it too.
-    schema: Option<Arc<Schema>>,
 }
 
 #[derive(Clone, Debug)]
@@ -23,6 +20,16 @@ struct Term {
     field: SelectableField,
     equal: bool,
     value: String,
+    /// For a custom resource, one for each field along the path. An object that predates a default is served with that
+    /// default, so selectors must see it too. The schema is not kept, because a watch would hold it.
+    steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug)]
+struct Step {
+    nullable: bool,
+    /// Whether an object that lacks this field gets the term's value by defaulting.
+    defaults_to_value: bool,
 }
 
 impl Selector {
@@ -42,10 +49,15 @@ impl Selector {
             terms.push((label, equal, value));
         }
         let find = |(label, equal, value): (&str, bool, String)| {
-            field(kind, label).map(|field| Term { field: field.clone(), equal, value })
+            field(kind, label).map(|field| Term {
+                steps: steps(kind, &field.path, &value),
+                field: field.clone(),
+                equal,
+                value,
+            })
         };
         let terms = terms.into_iter().map(find).collect::<Result<_, _>>()?;
-        Ok(Self { terms, schema: kind.custom().map(|custom| Arc::clone(&custom.schema)) })
+        Ok(Self { terms })
     }
 
     /// Whether it selects everything.
@@ -57,7 +69,7 @@ impl Selector {
     /// Whether an object, in the storage version, matches.
     #[must_use]
     pub fn matches(&self, object: &Value) -> bool {
-        self.terms.iter().all(|term| (self.value_of(&term.field, object) == term.value) == term.equal)
+        self.terms.iter().all(|term| term.has_value(object) == term.equal)
     }
 
     /// The exact name that the selector requires, if any, so that a list can skip other objects.
@@ -75,13 +87,46 @@ impl Selector {
     fn exact(&self, label: &str) -> Option<&str> {
         self.terms.iter().find(|term| term.equal && term.field.label == label).map(|term| term.value.as_str())
     }
+}
 
-    fn value_of<'a>(&'a self, field: &SelectableField, object: &'a Value) -> Cow<'a, str> {
-        let default = |path: &[Text]| self.schema.as_ref().and_then(|schema| default_at(object, schema, path));
-        let text = |path: &[Text]| at(object, path).or_else(|| default(path)).map(written).unwrap_or_default();
-        let value = text(&field.path);
-        if value.is_empty() && !field.otherwise.is_empty() { text(&field.otherwise) } else { value }
+impl Term {
+    fn has_value(&self, object: &Value) -> bool {
+        let text = |path: &[Text]| at(object, path).map(written);
+        let given = text(&self.field.path);
+        if given.is_none()
+            && let Some(step) = self.first_lacking(object)
+        {
+            return step.defaults_to_value;
+        }
+        let mut value = given.unwrap_or_default();
+        if value.is_empty() && !self.field.otherwise.is_empty() {
+            value = text(&self.field.otherwise).unwrap_or_default();
+        }
+        value == self.value
     }
+
+    fn first_lacking(&self, mut value: &Value) -> Option<&Step> {
+        for (name, step) in self.field.path.iter().zip(&self.steps) {
+            match value.get(&**name).filter(|given| step.nullable || !given.is_null()) {
+                Some(given) => value = given,
+                None => return Some(step),
+            }
+        }
+        None
+    }
+}
+
+/// The steps along a path, as far as the kind's schema has its fields.
+fn steps(kind: &Kind, path: &[Text], value: &str) -> Vec<Step> {
+    let (mut steps, mut parent) = (Vec::new(), kind.schema());
+    for (depth, name) in path.iter().enumerate() {
+        let Some(schema) = parent.and_then(|parent| parent.field(name)) else { break };
+        let default = schema.default.as_ref().and_then(|default| default_at(default, schema, &path[depth + 1..]));
+        let defaults_to_value = default.map(written).unwrap_or_default() == value;
+        steps.push(Step { nullable: schema.nullable, defaults_to_value });
+        parent = Some(schema);
+    }
+    steps
 }
 
 /// The value that defaulting would put at a path that the object lacks.
