@@ -46,12 +46,16 @@ pub struct ServedKind {
     pub since: Revision,
     /// The key of its CRD.
     pub crd: Option<Key>,
+    /// Its CRD at `since`. After a later write it lives as long as the event of that write.
+    pub(crate) stored: Weak<Object>,
+    /// The digest of its CRD's content; zeros for built-in kinds.
+    pub(crate) digest: ContentDigest,
 }
 
 impl ServedKind {
     /// Wraps a built-in kind, which has no CRD and is served from revision 0.
     pub fn built_in(kind: &Arc<Kind>) -> Self {
-        Self { kind: Arc::clone(kind), since: Revision::default(), crd: None }
+        Self { kind: Arc::clone(kind), since: Revision::default(), crd: None, stored: Weak::new(), digest: [0; 32] }
     }
 
     /// Whether the state has a newer revision of its CRD.
@@ -71,6 +75,7 @@ struct CrdEntry {
 
 /// The compiled kinds of a CRD, shared by content.
 struct CompiledCrd {
+    digest: ContentDigest,
     kinds: Vec<Arc<Kind>>,
     /// As [`CrdEntry::holder`]. It can be shared because group and names are part of the content.
     holder: Arc<Value>,
@@ -131,10 +136,25 @@ impl CrdCache {
 
     /// The kind that the CRD at a key serves in a version.
     pub fn at(&self, state: &State, key: &Key, version: &str) -> Option<ServedKind> {
-        let object = state.get(key)?;
+        self.served(key, state.get(key)?, version)
+    }
+
+    /// The kind with its schemas, for one that was [stripped](crate::view::View::stripped) of them. `None` if that
+    /// revision of its CRD has left both the state and the history.
+    pub fn again(&self, found: &ServedKind) -> Option<ServedKind> {
+        self.served(found.crd.as_ref()?, &found.stored.upgrade()?, &found.kind.version)
+    }
+
+    fn served(&self, key: &Key, object: &Arc<Object>, version: &str) -> Option<ServedKind> {
         let compiled = self.known(key, object).compiled?;
         let kind = compiled.kinds.iter().find(|kind| kind.version == version)?;
-        Some(ServedKind { kind: Arc::clone(kind), since: object.revision(), crd: Some(key.clone()) })
+        Some(ServedKind {
+            kind: Arc::clone(kind),
+            since: object.revision(),
+            crd: Some(key.clone()),
+            stored: Arc::downgrade(object),
+            digest: compiled.digest,
+        })
     }
 
     /// The key of a resource's CRD, local or bound. No resource has both.
@@ -349,7 +369,7 @@ impl CrdCache {
                 return None;
             }
         };
-        let compiled = Arc::new(CompiledCrd { kinds, holder: holder_of(&spec["group"], names) });
+        let compiled = Arc::new(CompiledCrd { digest, kinds, holder: holder_of(&spec["group"], names) });
         by_content = self.by_content.lock().unwrap_or_else(PoisonError::into_inner);
         if by_content.len() >= 2 * CRDS_CACHED {
             by_content.retain(|_, compiled| compiled.strong_count() > 0);
@@ -437,9 +457,15 @@ pub struct StatusCommit {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use hanse_api_egress::address::AddressRules;
+    use hanse_api_egress::{Egress, HttpsEgress};
     use hanse_api_http::memory::{self, Account, Pool};
     use hanse_base::id::{ClusterId, GroupId};
+    use hanse_base::random::{Random, SystemRandom};
     use hanse_schema::crd::status;
+    use hanse_schema::selector::field::Selector;
     use hanse_store::home::Home;
     use hanse_store::memory::MemoryHome;
     use hanse_store::object::Draft;
@@ -447,6 +473,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{CrdCache, crd_of};
+    use crate::conversion::Converter;
+    use crate::view::View;
 
     const GROUP: &str = "example.com";
     const NOW: &str = "2026-01-01T00:00:00Z";
@@ -493,5 +521,30 @@ mod tests {
         assert!(crds.find(&state, &cluster, (GROUP, "v1", "kind50s")).is_some());
         assert!(crds.by_kind(&state, &cluster, GROUP, "v1", "Kind60").is_some());
         assert_eq!(compiled(), 3);
+    }
+
+    #[tokio::test]
+    async fn what_a_watch_keeps_holds_no_schema_and_outlives_the_cache_and_the_crd() {
+        let (home, cluster) = (MemoryHome::new(GroupId::new("eu").unwrap()), ClusterId::new("system:test").unwrap());
+        let apply = |operation| {
+            let outcomes = home.apply(&[Txn { time_ms: 0, preconditions: Vec::new(), operations: vec![operation] }]);
+            assert!(matches!(outcomes[0], Outcome::Done { .. }), "{outcomes:?}");
+        };
+        let (key, mut stored) = (crd_of(&cluster, GROUP, "cats").unwrap(), crd("cats", "Cat"));
+        status::update(&mut stored, std::iter::empty(), NOW);
+        apply(Operation::Put(key.clone(), Draft::of(&stored).unwrap()));
+        let crds = CrdCache::default();
+        let found = crds.at(&home.read_local(), &key, "v1").unwrap();
+        let schema = Arc::downgrade(&found.kind.custom().unwrap().schema);
+        let egress: Arc<dyn Egress> = Arc::new(HttpsEgress::new(AddressRules::default()));
+        let random: Arc<dyn Random> = Arc::new(SystemRandom);
+        let _selector = Selector::parse(&found.kind, "metadata.name=a").unwrap();
+        let mut view = View::new(found, Converter::new(&egress, &random, None)).stripped();
+        crds.known.clear();
+        assert_eq!(schema.strong_count(), 0);
+        assert!(view.renew(&crds.at(&home.read_local(), &key, "v1").unwrap()));
+        apply(Operation::Delete(key));
+        crds.known.clear();
+        assert_eq!((view.kind().columns.len(), view.whole(&crds).unwrap().kind().columns.len()), (0, 2));
     }
 }

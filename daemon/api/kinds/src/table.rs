@@ -127,6 +127,17 @@ impl Shaper {
         self
     }
 
+    /// Replaces the kind by the same one with or without its columns and schemas.
+    pub fn set_kind(&mut self, kind: &Arc<Kind>) {
+        self.kind = Arc::clone(kind);
+    }
+
+    /// Whether it needs the columns of a CRD.
+    #[must_use]
+    pub fn is_custom_table(&self) -> bool {
+        matches!(self.shape, Shape::Table(_)) && self.kind.custom().is_some()
+    }
+
     /// Notes which regions can be reached now. Tables of Workspaces and Shards mark the rows of all others.
     pub fn note_regions(&mut self, federation: &dyn Federation) {
         if matches!(self.shape, Shape::Table(_)) {

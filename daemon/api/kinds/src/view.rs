@@ -12,11 +12,12 @@
 //!
 //! [`take_over`]: hanse_store::object::take_over
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use hanse_schema::kind::{Custom, Kind};
+use hanse_schema::kind::{Custom, Kind, SchemaText, Selectable, Shape};
 use hanse_schema::structural;
+use hanse_schema::structural::schema::Schema;
 use hanse_store::object::{Object, begin_with_version};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -24,7 +25,7 @@ use serde_json::Value;
 
 use crate::conversion::Converter;
 use crate::conversion_memo::ConversionMemo;
-use crate::crds::ServedKind;
+use crate::crds::{CrdCache, ServedKind};
 use crate::stored_object::parsed;
 use hanse_api_http::chunk::Chunk;
 use hanse_api_http::memory;
@@ -71,11 +72,49 @@ impl View {
         &self.found
     }
 
-    /// Advances the view to a newer revision of its CRD. Returns false if the kind has changed. Comparing pointers
-    /// suffices, because compiled kinds are shared by content.
+    /// Advances the view to a newer revision of its CRD. Returns false if the kind has changed.
     pub fn renew(&mut self, found: &ServedKind) -> bool {
-        self.found.since = found.since;
-        Arc::ptr_eq(&self.found.kind, &found.kind)
+        let is_same = self.found.digest == found.digest;
+        if is_same {
+            (self.found.since, self.found.stored) = (found.since, Weak::clone(&found.stored));
+        }
+        is_same
+    }
+
+    /// The view for a watch, without anything that grows with the CRD. It serves only the objects that
+    /// [pass](View::passes), and its kind has no columns. For the rest see [`View::whole`].
+    #[must_use]
+    pub fn stripped(&self) -> Self {
+        let Some(custom) = self.found.kind.custom() else { return self.clone() };
+        let status = || (Box::<str>::from("status"), Schema { default: Some(Value::Null), ..Schema::default() });
+        let properties = has_default_status(custom).then(status).into_iter().collect();
+        let custom = Custom {
+            schema: Arc::new(Schema { properties, ..Schema::default() }),
+            document: SchemaText::of(&Value::Null),
+            storage_version: custom.storage_version.clone(),
+            versions: Vec::new().into(),
+            conversion: None,
+            rules: Arc::default(),
+            bound_as: custom.bound_as.clone(),
+        };
+        let kind = Kind {
+            shape: Shape::Structural(Arc::new(custom)),
+            columns: Vec::new(),
+            selectable: Selectable::Metadata,
+            scale: None,
+            deprecation: None,
+            ..Kind::clone(&self.found.kind)
+        };
+        Self::new(ServedKind { kind: Arc::new(kind), ..self.found.clone() }, self.converter.clone())
+    }
+
+    /// Undoes [`View::stripped`] for a custom kind. Compiles the CRD if it is not cached.
+    ///
+    /// # Errors
+    /// 410: the CRD was replaced or deleted, and the event of that has left the history.
+    pub fn whole(&self, crds: &CrdCache) -> Result<Self, ApiError> {
+        let expired = || ApiError::Expired(format!("too old resource version: {}", self.found.since));
+        Ok(Self::new(crds.again(&self.found).ok_or_else(expired)?, self.converter.clone()))
     }
 
     /// Whether the stored bytes can be served unchanged.
@@ -223,8 +262,11 @@ fn lacks_default_status(custom: &Custom, object: &Object) -> bool {
     struct Top {
         status: Option<IgnoredAny>,
     }
+    has_default_status(custom) && !serde_json::from_slice(&object.text()).is_ok_and(|top: Top| top.status.is_some())
+}
+
+fn has_default_status(custom: &Custom) -> bool {
     custom.schema.properties.get("status").is_some_and(|status| status.default.is_some())
-        && !serde_json::from_slice(&object.text()).is_ok_and(|top: Top| top.status.is_some())
 }
 
 /// Prunes and defaults an object by the schema of its own version, whether or not that version is served.

@@ -8,10 +8,13 @@
 //! ```
 //! A stream holds only a subscription in the watch hub. A client that stops reading is sent nothing more, falls behind
 //! the history window, and gets 410.
+//!
+//! It holds no compiled CRD, which would escape the bound of their cache. It looks that up for each line that needs it.
 
 mod consumers;
 mod crd;
 
+use std::borrow::Cow;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -56,7 +59,7 @@ use hanse_api_kinds::view::View;
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
-    let form = ResponseFormat::of_watch(call)?;
+    let mut form = ResponseFormat::of_watch(call)?;
     let options = ListOptions::parse(call.query, true)?;
     let mut fields = options.field_selector.clone();
     if let Some(name) = &call.path.name {
@@ -71,12 +74,14 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
     };
     let slot = ConcurrencyPermit::watch(call.services)?;
     let media_type = form.accepted.format.stream_media_type();
+    let view = call.view.stripped();
+    form.shaper.set_kind(&view.found().kind);
     let lines = Lines {
         kind_line: kind_line(call),
         selection,
         shaper: form.shaper,
         format: form.accepted.format,
-        view: call.view.clone(),
+        view,
         services: Arc::clone(call.services),
     };
     let streamed = |body| {
@@ -171,11 +176,20 @@ struct Lines {
     selection: Selection,
     shaper: Shaper,
     format: Format,
+    /// It is stripped, as is the kind of `shaper`.
     view: View,
     services: Arc<Services>,
 }
 
 impl Lines {
+    /// A view that can serve the object.
+    fn view_for(&self, object: &Object) -> Result<Cow<'_, View>, ApiError> {
+        if self.view.passes(object) {
+            return Ok(Cow::Borrowed(&self.view));
+        }
+        self.view.whole(&self.services.crds).map(Cow::Owned)
+    }
+
     /// The line of an event; `None` when it is not for this watcher.
     async fn line(&mut self, event: &Event) -> Result<Option<Bytes>, ApiError> {
         // For a deletion, use the previous object: its revision shows which CRD revision it was written under.
@@ -205,7 +219,8 @@ impl Lines {
         if !self.selection.needs_view(&self.view) {
             return Ok(self.selection.wants(key, object));
         }
-        let chosen = self.selection.chosen(&self.view, vec![(key.clone(), Arc::clone(object))]).await?;
+        let view = self.view_for(object)?;
+        let chosen = self.selection.chosen(&view, vec![(key.clone(), Arc::clone(object))]).await?;
         Ok(!chosen.is_empty())
     }
 
@@ -213,7 +228,7 @@ impl Lines {
     async fn farewell(&mut self, previous: &Object, last: &Object) -> Result<Bytes, ApiError> {
         let mut bytes = last.bytes();
         if !self.view.passes(previous) {
-            bytes = self.view.restored(&bytes).await?;
+            bytes = self.view_for(previous)?.restored(&bytes).await?;
         }
         self.made(EventKind::Deleted.as_str(), &bytes)
     }
@@ -239,14 +254,21 @@ impl Lines {
     }
 
     async fn object(&mut self, event_type: &str, object: &Object) -> Result<Bytes, ApiError> {
-        let bytes = self.view.bytes(object).await?;
+        let bytes = self.view_for(object)?.bytes(object).await?;
         self.made(event_type, &bytes)
     }
 
     fn made(&mut self, event_type: &str, stored: &Bytes) -> Result<Bytes, ApiError> {
         self.shaper.note_regions(&*self.services.federation);
-        let object = self.shaper.event(stored, self.services.clock.wall_ms())?;
-        Ok(self.line_of(event_type, &object))
+        let needs_columns = self.shaper.is_custom_table();
+        if needs_columns {
+            self.shaper.set_kind(&self.view.whole(&self.services.crds)?.found().kind);
+        }
+        let object = self.shaper.event(stored, self.services.clock.wall_ms());
+        if needs_columns {
+            self.shaper.set_kind(&self.view.found().kind);
+        }
+        Ok(self.line_of(event_type, &object?))
     }
 
     /// A line of JSON, or a frame of protobuf.

@@ -235,3 +235,17 @@ async fn a_policy_is_not_ignored_for_lack_of_memory() {
         region.send(&format!("POST {MAPS}"), &[ALICE], r#"{"metadata":{"name":"a"}}"#).await.failure(413);
     }
 }
+
+#[tokio::test]
+async fn a_watch_looks_up_the_schemas_and_columns_that_its_lines_need() {
+    let (region, mut crd) = (small_region().await, crd("v1"));
+    let column = json!({"name": "Replicas", "type": "integer", "jsonPath": ".spec.replicas"});
+    crd["spec"]["versions"][1]["additionalPrinterColumns"] = json!([column]);
+    region.post(CRDS, &crd).await.expect(201);
+    region.post(V1, &crontab("v1", "c")).await.expect(201);
+    let path = format!("{}?watch=1&fieldSelector=metadata.name=c", V1.replace("v1", "v2"));
+    let (mut watch, mut table) = (region.watch(&path).await, region.open_table(&path).await);
+    let object = watch.next().await.unwrap()["object"].take();
+    assert_eq!((&object["apiVersion"], &object["spec"]), (&json!("example.com/v2"), &json!({"replicas": 1})));
+    assert_eq!(table.next().await.unwrap()["object"]["rows"][0]["cells"], json!(["c", 1]));
+}
