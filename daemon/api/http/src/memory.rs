@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::body::{Body, Response};
 use crate::response::whole;
 use crate::status::ApiError;
-pub use pool::{Account, Charge, Held, Pool};
+pub use pool::{Account, Charge, Held, Pool, Round};
 
 /// A user of memory. Its number is the divisor of its part of the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,6 +116,12 @@ pub fn reserve_list(items: usize, bytes: impl FnOnce() -> usize) -> Result<(), A
 /// As [`reserve`].
 pub fn reserve_call(bytes: usize) -> Result<(), ApiError> {
     charged(|charge| charge.grow_calls(bytes))
+}
+
+/// Starts a round of a loop that frees what its calls took. Earlier calls stay in the sum of [`reserve_call`].
+#[must_use]
+pub fn round() -> Option<Round> {
+    charge().as_ref().map(Charge::round)
 }
 
 /// Reserves the memory for receiving a body of this length.

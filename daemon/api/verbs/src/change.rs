@@ -75,6 +75,7 @@ pub(crate) async fn change(
     let mut newest = false;
     // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
+        let _round = memory::round();
         let step = match state.get(&key) {
             Some(object) => attempt(call, options, &key, object, &mut compute).await,
             None => Ok(None),

@@ -20,6 +20,7 @@ use crate::response_format::ResponseFormat;
 use crate::write::check_deletion;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::Response;
+use hanse_api_http::memory;
 use hanse_api_http::response;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::is_crd;
@@ -72,6 +73,7 @@ pub(crate) async fn delete_one(
     let mut newest = false;
     // From the second round on, the read is linearizable: each round ends in a response or waits for a commit.
     loop {
+        let _round = memory::round();
         let mut plan = match state.get(key) {
             Some(object) => plan(call, key, object, options),
             None => Err(ApiError::NotFound(call.subject(key.name()))),

@@ -174,6 +174,10 @@ impl Charge {
         self.grow_to(self.0.calls.fetch_add(bytes, Ordering::Relaxed) + bytes)
     }
 
+    pub(super) fn round(&self) -> Round {
+        Round { charge: self.clone(), calls: self.0.calls.load(Ordering::Relaxed) }
+    }
+
     /// Takes bytes until the result is dropped, at most as many as a request may hold.
     ///
     /// # Errors
@@ -250,6 +254,19 @@ impl Drop for Held {
     }
 }
 
+/// One round of a loop. When it is dropped, the sum for calls returns to what it was at its start.
+#[derive(Debug)]
+pub struct Round {
+    charge: Charge,
+    calls: usize,
+}
+
+impl Drop for Round {
+    fn drop(&mut self) {
+        self.charge.0.calls.fetch_min(self.calls, Ordering::Relaxed);
+    }
+}
+
 struct Owner<T> {
     bytes: Bytes,
     _kept: T,
@@ -319,6 +336,18 @@ mod tests {
         assert_eq!(charge.bytes(), 40 * MIB);
         assert_eq!(charge.grow_calls(30 * MIB).unwrap_err().code(), 413);
         assert!(charge.grow_calls(0).is_err(), "what was refused stays in the sum");
+    }
+
+    #[test]
+    fn a_round_forgets_its_own_calls_only() {
+        let charge = Pool::new(64 * MIB, "requests").charge(&Account::default(), &Account::default());
+        charge.grow_calls(10 * MIB).unwrap();
+        for _ in 0..3 {
+            let _round = charge.round();
+            charge.grow_calls(30 * MIB).unwrap();
+        }
+        assert_eq!(charge.bytes(), 40 * MIB);
+        assert_eq!(charge.grow_calls(40 * MIB).unwrap_err().code(), 413);
     }
 
     #[tokio::test]

@@ -249,3 +249,17 @@ async fn a_watch_looks_up_the_schemas_and_columns_that_its_lines_need() {
     assert_eq!((&object["apiVersion"], &object["spec"]), (&json!("example.com/v2"), &json!({"replicas": 1})));
     assert_eq!(table.next().await.unwrap()["object"]["rows"][0]["cells"], json!(["c", 1]));
 }
+
+#[tokio::test]
+async fn a_deletecollection_costs_the_parameters_of_one_object_at_a_time() {
+    let region = small_region().await;
+    region.post(MAPS, &large("text")).await.expect(201);
+    for number in 0..16 {
+        region.map(&format!("m{number}"), &json!({"goes": "yes"})).await;
+    }
+    let bound = json!({"paramRef": {"name": "text", "namespace": "default", "parameterNotFoundAction": "Deny"}});
+    let spec = json!({"paramKind": {"apiVersion": "v1", "kind": "ConfigMap"}, "validations": [{"expression": "true"}]});
+    validating(&region, "p", &spec, &bound).await;
+    region.send(&format!("DELETE {MAPS}?labelSelector=goes"), &[ALICE], "").await.expect(200);
+    region.get(&format!("{MAPS}/m9")).await.failure(404);
+}
