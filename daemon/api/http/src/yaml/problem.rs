@@ -50,7 +50,14 @@ impl Problem {
 
 /// Reserves the memory for so many tokens or nodes.
 pub(super) fn reserve(count: usize) -> Result<(), Problem> {
-    memory::reserve_nodes(count).map_err(|refusal| Problem::Memory(Box::new(refusal)))
+    memory::reserve_nodes(count).map_err(|refusal| {
+        Problem::Memory(Box::new(match refusal {
+            ApiError::TooLarge(why) => ApiError::TooLarge(format!(
+                "{why}. In YAML, lines and punctuation inside strings count too: the same object may fit as JSON"
+            )),
+            other => other,
+        }))
+    })
 }
 
 /// The parser stage that found an error.

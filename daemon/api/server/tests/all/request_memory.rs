@@ -263,3 +263,14 @@ async fn a_deletecollection_costs_the_parameters_of_one_object_at_a_time() {
     region.send(&format!("DELETE {MAPS}?labelSelector=goes"), &[ALICE], "").await.expect(200);
     region.get(&format!("{MAPS}/m9")).await.failure(404);
 }
+
+#[tokio::test]
+async fn yaml_that_is_refused_for_the_punctuation_in_a_string_passes_as_json() {
+    let (region, text) = (small_region().await, "0,".repeat(30_000));
+    let line = format!("PATCH {MAPS}/csv?fieldManager=test");
+    let headers = [ALICE, ("content-type", "application/apply-patch+yaml")];
+    let yaml = format!("apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: csv\ndata:\n  a: |\n    {text}\n");
+    assert!(region.send(&line, &headers, yaml).await.failure(413).contains("may fit as JSON"));
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "csv"}, "data": {"a": text}});
+    region.send(&line, &headers, map.to_string()).await.expect(201);
+}
