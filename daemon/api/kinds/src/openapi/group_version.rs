@@ -152,7 +152,7 @@ fn served(kind: &Kind) -> String {
 
 /// Increment this when a release produces different documents for the same kinds, because clients cache URLs with a
 /// hash for a year.
-const FORM: u32 = 1;
+const FORM: u32 = 2;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
 const BUILT_IN_DIGEST: &str = "849614162D9C12FD39234103C5F9831C5ADCBD3BB02581A4EC45CD538A02FA2A";
