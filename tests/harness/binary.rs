@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use anyhow::{Context, Result, ensure};
 
 /// The path of `hansed` or `hanse`, built in the profile of the running test so that no stale executable is tested.
+/// `HANSE_PROGRAMS` names a directory of other builds instead, such as those of a release.
 ///
 /// # Errors
 /// The build fails.
@@ -28,6 +29,9 @@ pub fn project() -> PathBuf {
 }
 
 fn build() -> Result<PathBuf> {
+    if let Some(directory) = std::env::var_os("HANSE_PROGRAMS") {
+        return Ok(std::path::absolute(directory)?);
+    }
     let executable = std::env::current_exe().context("the path of the running test")?;
     // target/<profile>/deps/e2e-0123 or target/<profile>/hanse-bench
     let mut directory = executable.parent().context("an executable has a directory")?.to_path_buf();
