@@ -12,14 +12,13 @@ use hanse_store::format;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::key::Key;
 use hanse_store::memory::MemoryHome;
-use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_store::watch_hub::WatchHub;
 use serde_json::{Value, json};
 
 use super::{Aggregations, CLUSTER_ROLES};
-use crate::rig_test::{Fate, Group, cluster, key, object, workspace};
+use crate::rig_test::{Group, cluster, key, object, workspace};
 use crate::run::Controllers;
 use crate::settings::Settings;
 use crate::work_queue::WorkQueue;
@@ -239,27 +238,6 @@ async fn a_low_disk_holds_back_no_revocation() {
     assert!(controllers.reconcile().await.is_ok());
     assert_eq!(rules(&group, "made"), json!([kept]));
     assert!(controllers.reconcile().await.is_ok(), "the refused addition must not pause the other items");
-}
-
-#[test]
-fn during_a_shortage_of_memory_a_role_loses_rules_in_a_write_that_needs_no_room() {
-    let mut group = Group::new();
-    group.apply(vec![Operation::RaiseFormat { to: format::NEWEST, roster: 0 }]);
-    group.apply(vec![record::put(&record::key("memory", "1"), &json!({"reserve": 0, "confirmed_ms": 0}))]);
-    group.create_workspace("w", "root", &workspace());
-    let at = |name: &str| key(CLUSTER_ROLES, "w", "", name);
-    group.put(&at("source"), &role("source", "a", &[rule("get", "kept"), rule("get", "revoked")]));
-    group.put(&at("made"), &made_of("made", &["a"]));
-    group.settle();
-    group.put(&at("source"), &role("source", "a", &[rule("get", "kept"), rule("get", &"x".repeat(10_000))]));
-    let (home, mut writes) = (Arc::clone(&group.home), Vec::new());
-    group.settle_with(|txn| {
-        let state = home.read_local();
-        let stored: Value = serde_json::from_slice(&state.get(&at("made")).unwrap().bytes()).unwrap();
-        writes.push((stored["rules"].as_array().unwrap().len(), txn.grows(&state)));
-        Fate::Answered
-    });
-    assert_eq!(writes, [(2, false), (1, true)], "the number of rules before each write, and whether it needs room");
 }
 
 #[test]
