@@ -67,6 +67,10 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
             observe(&federation, &quiet, way, tenant.fill(width, step, &mut made)).await?;
             tenant.use_kinds(&made).await.with_context(|| format!("using {way}"))?;
             tenant.empty(&made).await.with_context(|| format!("deleting {way}"))?;
+            if !is_short {
+                // Each way must begin with all the room, or it shows little.
+                recovered(&federation).await.with_context(|| format!("after {way}"))?;
+            }
         }
         let tenant = Tenant::create(&federation, "reader", false).await?;
         for number in 0..8 {
@@ -84,6 +88,19 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
         tenant.writes(&configmap("last", &noise(0, LARGE))).await
     })?;
     ensure!(federation.panics()?.is_empty(), "a daemon has panicked");
+    Ok(())
+}
+
+/// Waits until no daemon sees a region that is short of memory.
+async fn recovered(federation: &Federation) -> Result<()> {
+    for name in DAEMONS {
+        let client = federation.client(name)?;
+        until("all memory is ample again", async || {
+            let shards = client.get("/clusters/root/apis/core.kcp.io/v1alpha1/shards").await?.ok()?;
+            Ok(!shards.to_string().contains("ShortOfMemory"))
+        })
+        .await?;
+    }
     Ok(())
 }
 
