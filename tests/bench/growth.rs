@@ -98,6 +98,10 @@ impl Rig {
             anyhow::Ok(())
         }))
         .await?;
+        if matches!(row, Row::Access) {
+            // Any user's first request indexes the bindings that were written since the last, once for all users.
+            self.request(row, 0).await?;
+        }
         let before = self.quiet().await?;
         for number in size - SAMPLES..size {
             self.request(row, number).await?;
