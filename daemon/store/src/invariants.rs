@@ -47,7 +47,7 @@ impl State {
         counted.count_budgets();
         assert_eq!(counted.tally, self.tally, "the use of each subtree is counted");
         assert_eq!((&counted.reported, &counted.budgets), (&self.reported, &self.budgets), "the budgets are known");
-        assert_eq!(counted.moved, self.moved, "the moved workspaces are known");
+        assert_eq!(self.find_moved(), self.moved, "the moved workspaces are known");
     }
 
     fn check_workspaces(&self) {

@@ -248,17 +248,14 @@ impl State {
 
     /// Builds the indexes of budgets and moves anew, for a state that was loaded.
     pub(crate) fn count_budgets(&mut self) {
-        (self.tally, self.reported, self.budgets, self.moved) = Default::default();
+        (self.tally, self.reported, self.budgets) = Default::default();
         let (objects, tree) = (self.objects.clone(), self.tree.clone());
         for scope in [Scope::all(BOUND_DEFINITIONS), Scope::all(report::COPIES)] {
             for (key, object) in objects.range::<_, Key>(scope.range()) {
                 self.tally_object(key, None, Some(object));
             }
         }
-        for (id, _) in tree.iter() {
-            self.index_budget(id);
-            self.index_move(id);
-        }
+        tree.iter().for_each(|(id, _)| self.index_budget(id));
         let with_objects = self.content.clusters().filter(|id| !id.starts_with(SYSTEM_PREFIX));
         self.tally.unsettled.extend(with_objects.filter_map(|id| ClusterId::new(id).ok()));
         self.settle_tally();

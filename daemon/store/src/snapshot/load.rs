@@ -364,46 +364,64 @@ impl Loading {
     fn finish(self, version: u8) -> Result<State, SnapshotError> {
         let mut state = self.state;
         if let Some(tree) = self.tree {
-            let loaded = tree.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            let loaded = joined(tree)?;
             (state.tree, state.own, state.others) = (loaded.tree, loaded.own, loaded.others);
         }
         if self.guests.iter().any(|id| state.transit(id).is_none()) {
             return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
         }
-        let living =
-            state.own.shared_rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
-        let living = living.map(|row| row.id).filter(|id| state.counts(&state.group, id));
-        let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
-        let mut living: Vec<_> = living.collect();
-        living.sort();
-        let has_left = |id: &ClusterId| {
-            !state.counts(&state.group, id) || state.own.get(id).is_some_and(|row| row.deleted || row.heir().is_some())
-        };
-        if !living.iter().eq(homes) || state.clusters.keys().any(|id| id.as_str() == ROOT && has_left(id)) {
-            return Err(SnapshotError::Damaged("the logical clusters are not those of the group's rows"));
-        }
-        for (id, node) in state.tree.iter() {
-            let Some(place) = state.place(node) else { continue };
-            let Some((key, _)) = state.objects.get_key_value(&place) else {
-                return Err(SnapshotError::Damaged("a workspace of the tree has no object"));
-            };
-            state.shown.insert(id.clone(), key.clone());
-        }
-        let workspaces = Scope { resource: WORKSPACES.into(), cluster: None, namespace: None };
-        if state.count(&workspaces) != state.shown.len() as u64 {
-            return Err(SnapshotError::Damaged("a Workspace object has no workspace in the tree"));
-        }
+        let mut counted = state.clone();
+        let counting = thread::Builder::new().name("load-tally".into()).spawn(move || {
+            counted.count_budgets();
+            counted
+        })?;
+        let indexed = index_workspaces(&mut state);
+        let State { tally, reported, budgets, .. } = joined(counting);
+        (state.tally, state.reported, state.budgets) = (tally, reported, budgets);
+        indexed?;
         if version < v3::WITH_CONDITIONS {
             state.complete_workspaces();
+            state.count_budgets();
         }
-        let orders = state.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(state.order_in_row(id)?))));
-        state.orders = orders.collect();
-        for id in state.clusters.keys().cloned().collect::<Vec<_>>() {
-            state.judge(&id);
-        }
-        state.count_budgets();
         Ok(state)
     }
+}
+
+fn joined<T>(thread: JoinHandle<T>) -> T {
+    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Checks that rows, logical clusters and Workspace objects agree, and builds the indexes that connect them.
+fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
+    let living = state.own.shared_rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
+    let living = living.map(|row| row.id).filter(|id| state.counts(&state.group, id));
+    let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
+    let mut living: Vec<_> = living.collect();
+    living.sort();
+    let has_left = |id: &ClusterId| {
+        !state.counts(&state.group, id) || state.own.get(id).is_some_and(|row| row.deleted || row.heir().is_some())
+    };
+    if !living.iter().eq(homes) || state.clusters.keys().any(|id| id.as_str() == ROOT && has_left(id)) {
+        return Err(SnapshotError::Damaged("the logical clusters are not those of the group's rows"));
+    }
+    for (id, node) in state.tree.iter() {
+        let Some(place) = state.place(node) else { continue };
+        let Some((key, _)) = state.objects.get_key_value(&place) else {
+            return Err(SnapshotError::Damaged("a workspace of the tree has no object"));
+        };
+        state.shown.insert(id.clone(), key.clone());
+    }
+    let workspaces = Scope { resource: WORKSPACES.into(), cluster: None, namespace: None };
+    if state.count(&workspaces) != state.shown.len() as u64 {
+        return Err(SnapshotError::Damaged("a Workspace object has no workspace in the tree"));
+    }
+    let orders = state.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(state.order_in_row(id)?))));
+    state.orders = orders.collect();
+    state.moved = state.find_moved();
+    for id in state.clusters.keys().cloned().collect::<Vec<_>>() {
+        state.judge(&id);
+    }
+    Ok(())
 }
 
 /// Puts the documents of all groups into the state, and their rows into the tree.
@@ -420,7 +438,9 @@ fn with_documents(mut state: State, saved: Vec<Vec<SavedDocument>>) -> Result<St
         }
         let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
             .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        let rows = state.counting(&group, documents.shared_rows());
+        let mut rows = state.counting(&group, documents.shared_rows());
+        // In this order the tree's maps fill from one end, which spares most cache misses.
+        rows.sort_by(|(_, one), (_, other)| one.id.cmp(&other.id));
         state.tree.put_all(rows);
         if group == state.group {
             state.own = documents;
