@@ -9,16 +9,21 @@
 //! the old state, and for requests. If other processes leave less than the limit, what they leave takes its place.
 //!
 //! The use is the anonymous memory that is resident or swapped, also under a resource limit: the allocator reuses its
-//! mappings and never unmaps them, so their size only tells the highest use so far.
+//! mappings and never unmaps them, so their size only tells the highest use so far. For `Low`, the
+//! [`gaps`] that deletions have left do not count, up to 20 % of the limit. With the reserve, the use then still stays
+//! below `Exhausted`.
 
+mod gaps;
 pub(crate) mod limit;
 
 use std::fs;
 use std::hint::black_box;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use hanse_store::home::{Memory, MemoryLevel};
 use tokio::sync::watch;
 
+use self::gaps::Gaps;
 use self::limit::{Cgroup, Limit, field};
 
 const LOW_PERCENT: u64 = 40;
@@ -26,11 +31,13 @@ const EXHAUSTED_PERCENT: u64 = 75;
 /// A level ends this far below its start.
 const HYSTERESIS_PERCENT: u64 = 5;
 const RESERVE_PERCENT: u64 = 10;
+const GAPS_PERCENT_MAX: u64 = 20;
 
 /// One measurement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
     used: u64,
+    gaps: Gaps,
     level: MemoryLevel,
     /// The bytes by which the state may grow from the start of a shortage; `None` while memory is ample.
     pub(crate) reserve: Option<u64>,
@@ -38,18 +45,20 @@ pub(crate) struct Reading {
 
 impl Reading {
     /// The reading that follows this one, when the daemon uses `used` bytes and could have `capacity`.
-    fn next(self, used: u64, capacity: u64) -> Self {
-        let reaches = |level: MemoryLevel, percent: u64| {
-            used >= capacity / 100 * if self.level >= level { percent - HYSTERESIS_PERCENT } else { percent }
+    fn next(self, used: u64, estimate: u64, capacity: u64) -> Self {
+        let gaps = self.gaps.next(estimate, used);
+        let filled = used.saturating_sub(gaps.bytes.min(capacity / 100 * GAPS_PERCENT_MAX));
+        let reaches = |bytes: u64, level: MemoryLevel, percent: u64| {
+            bytes >= capacity / 100 * if self.level >= level { percent - HYSTERESIS_PERCENT } else { percent }
         };
-        let (level, reserve) = if reaches(MemoryLevel::Exhausted, EXHAUSTED_PERCENT) {
+        let (level, reserve) = if reaches(used, MemoryLevel::Exhausted, EXHAUSTED_PERCENT) {
             (MemoryLevel::Exhausted, Some(0))
-        } else if reaches(MemoryLevel::Low, LOW_PERCENT) {
+        } else if reaches(filled, MemoryLevel::Low, LOW_PERCENT) {
             (MemoryLevel::Low, Some(capacity / 100 * RESERVE_PERCENT))
         } else {
             (MemoryLevel::Ample, None)
         };
-        Self { used, level, reserve: if level == self.level { self.reserve } else { reserve } }
+        Self { used, gaps, level, reserve: if level == self.level { self.reserve } else { reserve } }
     }
 }
 
@@ -58,6 +67,8 @@ impl Reading {
 pub(crate) struct Gauge {
     limit: Limit,
     cgroups: Vec<Cgroup>,
+    /// The store's estimate of the memory of its state.
+    estimate: AtomicU64,
     reading: watch::Sender<Reading>,
 }
 
@@ -66,7 +77,12 @@ impl Gauge {
     pub(crate) fn new(configured: Option<u64>) -> Self {
         let limit = Limit::find(configured);
         tracing::info!("the memory limit is {limit}");
-        let gauge = Self { limit, cgroups: Cgroup::of_process(), reading: watch::Sender::new(Reading::default()) };
+        let gauge = Self {
+            limit,
+            cgroups: Cgroup::of_process(),
+            estimate: AtomicU64::new(0),
+            reading: watch::Sender::new(Reading::default()),
+        };
         gauge.measure();
         gauge
     }
@@ -87,6 +103,11 @@ impl Gauge {
         self.reading.subscribe()
     }
 
+    /// Notes the store's estimate of the memory of its state, for the next measurement.
+    pub(crate) fn set_estimate(&self, bytes: u64) {
+        self.estimate.store(bytes, Ordering::Relaxed);
+    }
+
     /// Measures now. Takes some tens of microseconds and touches no disk.
     pub(crate) fn measure(&self) {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
@@ -97,7 +118,7 @@ impl Gauge {
         let capacity = free.map(|free| used + free).fold(self.limit.bytes, u64::min);
         let mut changed = None;
         self.reading.send_if_modified(|reading| {
-            let next = reading.next(used, capacity);
+            let next = reading.next(used, self.estimate.load(Ordering::Relaxed), capacity);
             changed = (next.level != reading.level).then_some(next.level);
             *reading = next;
             changed.is_some()
@@ -147,8 +168,19 @@ mod tests {
             (900, Exhausted, Some(0)),
             (10, Ample, None),
         ] {
-            reading = reading.next(used, 1000);
-            assert_eq!(reading, Reading { used, level, reserve });
+            reading = reading.next(used, 0, 1000);
+            assert_eq!((reading.used, reading.level, reading.reserve), (used, level, reserve));
+        }
+    }
+
+    #[test]
+    fn a_deletion_ends_a_shortage_though_its_memory_stays_in_gaps() {
+        let mut reading = Reading::default();
+        for (used, estimate, level) in
+            [(480, 900, Low), (470, 0, Ample), (599, 0, Ample), (600, 0, Low), (750, 0, Exhausted)]
+        {
+            reading = reading.next(used, estimate, 1000);
+            assert_eq!(reading.level, level, "{used} used");
         }
     }
 

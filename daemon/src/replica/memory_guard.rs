@@ -14,7 +14,7 @@ use hanse_api_publication::copy;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, LogIndex, Revision};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
-use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim};
+use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim, estimated_memory};
 use hanse_store::growth::shortage::{self, MemoryShortage};
 use hanse_store::home::{Home, Memory, MemoryLevel};
 use hanse_store::record;
@@ -181,6 +181,7 @@ impl Machine for GuardedMachine {
             self.store.0.shorten_history(usize::try_from(limit / HISTORY_SHARE).unwrap_or(usize::MAX));
         }
         self.store.publish();
+        self.guard.gauge.set_estimate(estimated_memory(self.store.0.state()));
         let changes = [shortage::RESOURCE, SHARDS].map(|resource| self.store.0.state().newest_change(resource));
         if self.seen.replace((reserve, changes)) != Some((reserve, changes)) {
             self.guard.update();

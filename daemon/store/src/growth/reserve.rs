@@ -183,12 +183,25 @@ impl MemoryReserve {
 
     /// Estimates the holder's memory for a use.
     fn memory(&self, used: Use) -> u64 {
-        let everywhere = used.derived * DERIVED_COPIES + used.workspaces * WORKSPACE_BYTES;
         match self.holder {
-            Holder::Local => everywhere + used.bytes + used.objects * OBJECT_BYTES,
-            Holder::Region(_) => everywhere,
+            Holder::Local => memory_here(used),
+            Holder::Region(_) => memory_everywhere(used),
         }
     }
+}
+
+/// Estimates the memory of all workspaces and their objects. Shared text makes the truth up to half of it.
+#[must_use]
+pub fn estimated_memory(state: &State) -> u64 {
+    ClusterId::new(ROOT).map_or(0, |root| memory_here(state.tally().subtree(&root)))
+}
+
+fn memory_here(used: Use) -> u64 {
+    memory_everywhere(used) + used.bytes + used.objects * OBJECT_BYTES
+}
+
+fn memory_everywhere(used: Use) -> u64 {
+    used.derived * DERIVED_COPIES + used.workspaces * WORKSPACE_BYTES
 }
 
 /// The accounts that a demand is charged to, the whole tree first.

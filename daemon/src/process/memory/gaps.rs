@@ -1,0 +1,53 @@
+//! Estimates the free memory that the allocator cannot return, because live objects share its pages.
+//!
+//! Deleting many small objects leaves such gaps, and new small objects fill them. The allocator does not report them.
+//! So they are derived: what the state has shrunk by since its peak, less what the process has returned since then.
+
+/// The state's last peak, and the memory of the process since.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Gaps {
+    estimate_at_peak: u64,
+    used_at_peak: u64,
+    /// The lowest use since the peak. Memory that is taken again afterwards opens no gap.
+    used_min: u64,
+    /// The result.
+    pub(super) bytes: u64,
+}
+
+impl Gaps {
+    /// The gaps when the store estimates its state at `estimate` bytes, and the process uses `used`.
+    pub(super) fn next(self, estimate: u64, used: u64) -> Self {
+        let used_min = self.used_min.min(used);
+        // The estimate is up to twice the truth.
+        let freed = self.estimate_at_peak.saturating_sub(estimate) / 2;
+        match freed.saturating_sub(self.used_at_peak - used_min) {
+            0 => Self { estimate_at_peak: estimate, used_at_peak: used, used_min: used, bytes: 0 },
+            bytes => Self { used_min, bytes, ..self },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Gaps;
+
+    #[test]
+    fn gaps_are_what_was_freed_and_neither_returned_nor_used_again() {
+        let mut gaps = Gaps::default();
+        for (what, estimate, used, bytes) in [
+            ("growth", 400, 220, 0),
+            ("a deletion", 0, 220, 200),
+            ("the allocator returns a part", 0, 170, 150),
+            ("a large request", 0, 300, 150),
+            ("its end", 0, 170, 150),
+            ("new objects fill gaps", 100, 170, 100),
+            ("all are filled", 500, 270, 0),
+            ("a deletion that returns everything", 0, 20, 0),
+            ("a lower peak", 200, 120, 0),
+            ("its deletion", 0, 110, 90),
+        ] {
+            gaps = gaps.next(estimate, used);
+            assert_eq!(gaps.bytes, bytes, "{what}");
+        }
+    }
+}
