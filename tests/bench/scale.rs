@@ -18,8 +18,8 @@ const WORKSPACES: usize = 100_000;
 const REGIONS: usize = 10;
 /// The workspaces of a region are the children of so many tenants.
 const TENANTS: usize = 100;
-/// Creations in flight, in all regions together.
-const LANES: usize = 80;
+/// Creations in flight.
+const LANES: usize = 64;
 const PROBES: usize = 50;
 const RESTARTS: usize = 3;
 const PATIENCE: Duration = Duration::from_secs(1_800);
@@ -32,7 +32,8 @@ pub(crate) async fn one_region() -> Result<()> {
     federation.start(daemon)?;
     federation.ready(daemon).await?;
     let client = federation.client(daemon)?;
-    fill(&client, "local", count, LANES).await?;
+    create_tenants(&client, "local").await?;
+    fill(&client, "local", count).await?;
     println!(
         "{count} workspaces: {:.0?} of CPU, {} MiB resident",
         federation.cpu(daemon)?,
@@ -58,16 +59,28 @@ pub(crate) async fn ten_regions() -> Result<()> {
     let regions: Vec<String> = (0..REGIONS).map(|number| format!("r{number}")).collect();
     let mut federation = Federation::up(&regions.join(","), 1)?;
     let daemons: Vec<String> = regions.iter().map(|region| format!("{region}-1")).collect();
-    let clients = daemons.iter().map(|daemon| federation.client(daemon)).collect::<Result<Vec<_>>>()?;
+    for (daemon, region) in daemons.iter().zip(&regions) {
+        create_tenants(&federation.client(daemon)?, region).await?;
+    }
+    // Each region is filled alone. Ten daemons that exchange every single creation would take several times as long.
+    federation.stop()?;
+    for (daemon, region) in daemons.iter().zip(&regions) {
+        federation.start(daemon)?;
+        federation.ready(daemon).await?;
+        fill(&federation.client(daemon)?, region, count / REGIONS).await?;
+        federation.terminate(daemon)?;
+    }
     let begin = Instant::now();
-    let fills =
-        clients.iter().zip(&regions).map(|(client, region)| fill(client, region, count / REGIONS, LANES / REGIONS));
-    try_join_all(fills).await?;
-    try_join_all(clients.iter().map(|client| caught_up(client, REGIONS - 1))).await?;
+    daemons.iter().try_for_each(|daemon| federation.start(daemon))?;
+    try_join_all(daemons.iter().map(|daemon| federation.ready(daemon))).await?;
+    let clients = daemons.iter().map(|daemon| federation.client(daemon)).collect::<Result<Vec<_>>>()?;
+    for client in &clients {
+        caught_up(client, REGIONS - 1).await?;
+    }
     let mut resident = daemons.iter().map(|daemon| federation.resident(daemon)).collect::<Result<Vec<_>>>()?;
     resident.sort_unstable();
     println!(
-        "{count} workspaces in {REGIONS} regions: {:.0?}, {:.0?} of CPU in one daemon, {} to {} MiB resident",
+        "{count} workspaces in {REGIONS} regions: exchanged in {:.0?}, with {:.0?} of CPU in one daemon; {} to {} MiB resident",
         begin.elapsed(),
         federation.cpu(&daemons[1])?,
         resident[0] >> 20,
@@ -97,13 +110,17 @@ async fn create(client: &Client, parent: &str, name: &str, region: &str) -> Resu
     client.post(&children_of(parent), &workspace).await?.ok().map(drop)
 }
 
-/// Creates `count` workspaces in a region: its tenants, and their children.
-async fn fill(client: &Client, region: &str, count: usize, lanes: usize) -> Result<()> {
+async fn create_tenants(client: &Client, region: &str) -> Result<()> {
     for tenant in 0..TENANTS {
         create(client, "root", &format!("{region}-t{tenant}"), region).await?;
     }
-    try_join_all((0..lanes).map(async |lane| {
-        for number in (TENANTS + lane..count).step_by(lanes) {
+    Ok(())
+}
+
+/// Gives the tenants of a region children, until it has `count` workspaces.
+async fn fill(client: &Client, region: &str, count: usize) -> Result<()> {
+    try_join_all((0..LANES).map(async |lane| {
+        for number in (TENANTS + lane..count).step_by(LANES) {
             let parent = format!("root:{region}-t{}", number % TENANTS);
             client.post(&children_of(&parent), &json!({"metadata": {"name": format!("w{number}")}})).await?.ok()?;
         }
@@ -174,9 +191,11 @@ async fn join(federation: &mut Federation, member: &str) -> Result<()> {
     federation.ready("new-1").await?;
     caught_up(&federation.client("new-1")?, REGIONS).await?;
     let (time, resident) = (begin.elapsed(), federation.resident("new-1")?);
-    let known = |daemon| federation.status(daemon)?["tree"]["workspaces"].as_u64().context("the size of the tree");
-    let count = known(member)?;
-    ensure!(known("new-1")? == count, "the new region lacks workspaces");
+    let status = federation.status("new-1")?;
+    let regions = status["regions"].as_array().into_iter().flatten();
+    let sizes: Vec<_> = regions.map(|region| region["daemons"][0]["tree"]["workspaces"].as_u64()).collect();
+    let count = sizes.first().copied().flatten().with_context(|| format!("the size of the tree in {status}"))?;
+    ensure!(sizes == [Some(count); REGIONS + 1], "the regions' trees differ: {sizes:?}");
     println!(
         "a new region has the tree and all copies after {time:.1?}: {:.0} us and {:.0} resident bytes for a workspace",
         ratio(micros(time), usize::try_from(count)?),
