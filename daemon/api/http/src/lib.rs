@@ -13,6 +13,7 @@
 //! Reading order: [`request`], [`query`], [`negotiate`], [`body`], [`status`], [`response`]; then [`limits`],
 //! [`cache`], [`federation`].
 
+pub mod blocking;
 pub mod body;
 pub mod chunk;
 pub mod lifecycle;

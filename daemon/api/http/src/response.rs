@@ -6,6 +6,7 @@ use hanse_schema::types::meta::STATUS;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, RETRY_AFTER, WARNING, WWW_AUTHENTICATE};
 use http::{HeaderMap, HeaderValue, StatusCode};
 
+use crate::blocking;
 use crate::body::{Body, Response};
 use crate::compress;
 use crate::headers::ROW_VERSION;
@@ -83,8 +84,8 @@ pub async fn compressed(accept_encoding: Option<HeaderValue>, response: Response
         }
         response
     };
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|_| failure(&ApiError::Internal("an answer could not be compressed".to_owned()), None, false))
+    let done = blocking::run(work).await;
+    done.unwrap_or_else(|| failure(&ApiError::Internal("an answer could not be compressed".to_owned()), None, false))
 }
 
 /// The bytes of a body that is not a stream.

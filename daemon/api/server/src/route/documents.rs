@@ -13,6 +13,7 @@ use crate::route::forwarding::forward;
 use crate::route::provider::ProviderTarget;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
+use hanse_api_http::blocking;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::federation::{Purpose, moving};
@@ -109,8 +110,8 @@ async fn described(
         catalogue.openapi(place, &schemas, accept.as_deref(), known.as_deref())
     };
     let charge = memory::charge();
-    let done = tokio::task::spawn_blocking(move || memory::sync_scope(charge, work)).await;
-    done.unwrap_or_else(|_| Err(ApiError::Internal("an OpenAPI document could not be made".to_owned())))
+    let done = blocking::run(move || memory::sync_scope(charge, work)).await;
+    done.unwrap_or_else(|| Err(ApiError::Internal("an OpenAPI document could not be made".to_owned())))
 }
 
 fn header(headers: &HeaderMap, name: HeaderName) -> Option<&[u8]> {
