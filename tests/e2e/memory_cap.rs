@@ -66,7 +66,8 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
             let mut made = Vec::new();
             observe(&federation, &quiet, way, tenant.fill(width, step, &mut made)).await?;
             tenant.use_kinds(&made).await.with_context(|| format!("using {way}"))?;
-            tenant.empty(&made).await.with_context(|| format!("deleting {way}"))?;
+            let logs = || DAEMONS.map(|name| federation.log(name)).join("\n");
+            tenant.empty(&made).await.with_context(|| format!("deleting {way}\n{}", logs()))?;
             if !is_short {
                 // Each way must begin with all the room, or it shows little.
                 recovered(&federation).await.with_context(|| format!("after {way}"))?;
