@@ -10,8 +10,7 @@
 //!
 //! The use is the anonymous memory that is resident or swapped, also under a resource limit: the allocator reuses its
 //! mappings and never unmaps them, so their size only tells the highest use so far. For `Low`, the
-//! [`gaps`] that deletions have left do not count, up to 20 % of the limit. With the reserve, the use then still stays
-//! below `Exhausted`.
+//! [`gaps`] that deletions have left do not count. They are an estimate, so they get only the credit that ends a shortage.
 
 mod gaps;
 pub(crate) mod limit;
@@ -31,7 +30,9 @@ const EXHAUSTED_PERCENT: u64 = 75;
 /// A level ends this far below its start.
 const HYSTERESIS_PERCENT: u64 = 5;
 const RESERVE_PERCENT: u64 = 10;
-const GAPS_PERCENT_MAX: u64 = 20;
+/// Gaps count only for the memory above this that a deletion has not returned, and for at most [`GAPS_PERCENT_MAX`].
+const FILLED_PERCENT_MIN: u64 = 33;
+const GAPS_PERCENT_MAX: u64 = 17;
 
 /// One measurement.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,7 +48,8 @@ impl Reading {
     /// The reading that follows this one, when the daemon uses `used` bytes and could have `capacity`.
     fn next(self, used: u64, estimate: u64, capacity: u64) -> Self {
         let gaps = self.gaps.next(estimate, used);
-        let filled = used.saturating_sub(gaps.bytes.min(capacity / 100 * GAPS_PERCENT_MAX));
+        let kept = gaps.used_min.saturating_sub(capacity / 100 * FILLED_PERCENT_MIN);
+        let filled = used.saturating_sub(gaps.bytes.min(kept).min(capacity / 100 * GAPS_PERCENT_MAX));
         let reaches = |bytes: u64, level: MemoryLevel, percent: u64| {
             bytes >= capacity / 100 * if self.level >= level { percent - HYSTERESIS_PERCENT } else { percent }
         };
@@ -176,9 +178,15 @@ mod tests {
     #[test]
     fn a_deletion_ends_a_shortage_though_its_memory_stays_in_gaps() {
         let mut reading = Reading::default();
-        for (used, estimate, level) in
-            [(480, 900, Low), (470, 0, Ample), (599, 0, Ample), (600, 0, Low), (750, 0, Exhausted)]
-        {
+        for (used, estimate, level) in [
+            (480, 900, Low),
+            (420, 0, Ample),
+            (489, 0, Ample),
+            (490, 0, Low),
+            (750, 0, Exhausted),
+            (300, 0, Ample),
+            (400, 0, Low),
+        ] {
             reading = reading.next(used, estimate, 1000);
             assert_eq!(reading.level, level, "{used} used");
         }

@@ -9,7 +9,7 @@ pub(super) struct Gaps {
     estimate_at_peak: u64,
     used_at_peak: u64,
     /// The lowest use since the peak. Memory that is taken again afterwards opens no gap.
-    used_min: u64,
+    pub(super) used_min: u64,
     /// The result.
     pub(super) bytes: u64,
 }
@@ -18,7 +18,7 @@ impl Gaps {
     /// The gaps when the store estimates its state at `estimate` bytes, and the process uses `used`.
     pub(super) fn next(self, estimate: u64, used: u64) -> Self {
         let used_min = self.used_min.min(used);
-        // The estimate is up to twice the truth.
+        // The estimate ignores shared text, which is half of an empty workspace.
         let freed = self.estimate_at_peak.saturating_sub(estimate) / 2;
         match freed.saturating_sub(self.used_at_peak - used_min) {
             0 => Self { estimate_at_peak: estimate, used_at_peak: used, used_min: used, bytes: 0 },

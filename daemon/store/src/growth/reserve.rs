@@ -190,7 +190,7 @@ impl MemoryReserve {
     }
 }
 
-/// Estimates the memory of all workspaces and their objects. Shared text makes the truth up to half of it.
+/// Estimates the memory of all workspaces and their objects. It ignores that they share text.
 #[must_use]
 pub fn estimated_memory(state: &State) -> u64 {
     ClusterId::new(ROOT).map_or(0, |root| memory_here(state.tally().subtree(&root)))
