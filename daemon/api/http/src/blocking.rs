@@ -41,7 +41,7 @@ mod tests {
     #[tokio::test]
     async fn cancelled_work_keeps_its_thread_until_it_ends() {
         static ONE: Semaphore = Semaphore::const_new(1);
-        let (end, ended) = std::sync::mpsc::channel::<()>();
+        let (end, ended) = std::sync::mpsc::sync_channel::<()>(0);
         assert_eq!(run_within(&ONE, move || ended.recv().is_ok()).now_or_never(), None);
         assert_eq!(ONE.available_permits(), 0);
         drop(end);
