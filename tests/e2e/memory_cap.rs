@@ -70,7 +70,7 @@ fn tenants_that_fill_the_memory_are_refused_and_end_no_daemon() -> Result<()> {
             tenant.empty(&made).await.with_context(|| format!("deleting {way}\n{}", logs()))?;
             if !is_short {
                 // Each way must begin with all the room, or it shows little.
-                recovered(&federation).await.with_context(|| format!("after {way}"))?;
+                recovered(&federation).await.with_context(|| format!("after {way}\n{}", logs()))?;
             }
         }
         let tenant = Tenant::create(&federation, "reader", false).await?;

@@ -10,7 +10,7 @@
 //!
 //! The use is the anonymous memory that is resident or swapped, also under a resource limit: the allocator reuses its
 //! mappings and never unmaps them, so their size only tells the highest use so far. For `Low`, the
-//! [`gaps`] that deletions have left do not count. They are an estimate, so they get only the credit that ends a shortage.
+//! gaps that deletions have left do not count. They are an estimate, so they get only the credit that ends a shortage.
 
 mod gaps;
 pub(crate) mod limit;
@@ -189,6 +189,17 @@ mod tests {
         ] {
             reading = reading.next(used, estimate, 1000);
             assert_eq!(reading.level, level, "{used} used");
+        }
+    }
+
+    #[test]
+    fn memory_that_a_deletion_takes_does_not_prolong_a_shortage_but_growth_between_deletions_does() {
+        let mut reading = Reading::default();
+        for (used, estimate, level) in
+            [(420, 900, Low), (440, 800, Low), (460, 0, Ample), (500, 40, Ample), (540, 80, Low), (540, 79, Low)]
+        {
+            reading = reading.next(used, estimate, 1000);
+            assert_eq!(reading.level, level, "{used} used, {estimate} estimated");
         }
     }
 

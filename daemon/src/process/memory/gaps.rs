@@ -8,7 +8,9 @@
 pub(super) struct Gaps {
     estimate_at_peak: u64,
     used_at_peak: u64,
-    /// The lowest use since the peak. Memory that is taken again afterwards opens no gap.
+    estimate_min: u64,
+    /// The lowest use since the state last fell to a new minimum: deleting takes memory, too. Memory that is taken
+    /// afterwards opens no gap.
     pub(super) used_min: u64,
     /// The result.
     pub(super) bytes: u64,
@@ -17,12 +19,18 @@ pub(super) struct Gaps {
 impl Gaps {
     /// The gaps when the store estimates its state at `estimate` bytes, and the process uses `used`.
     pub(super) fn next(self, estimate: u64, used: u64) -> Self {
-        let used_min = self.used_min.min(used);
+        let used_min = if estimate < self.estimate_min { used } else { self.used_min.min(used) };
         // The estimate ignores shared text, which is half of an empty workspace.
         let freed = self.estimate_at_peak.saturating_sub(estimate) / 2;
-        match freed.saturating_sub(self.used_at_peak - used_min) {
-            0 => Self { estimate_at_peak: estimate, used_at_peak: used, used_min: used, bytes: 0 },
-            bytes => Self { used_min, bytes, ..self },
+        match freed.saturating_sub(self.used_at_peak.saturating_sub(used_min)) {
+            0 => Self {
+                estimate_at_peak: estimate,
+                used_at_peak: used,
+                estimate_min: estimate,
+                used_min: used,
+                bytes: 0,
+            },
+            bytes => Self { estimate_min: self.estimate_min.min(estimate), used_min, bytes, ..self },
         }
     }
 }
