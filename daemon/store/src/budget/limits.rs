@@ -2,6 +2,9 @@
 //!
 //! Replicas must agree on every limit, so the grammar of an amount is part of the [format](crate::format).
 
+use std::sync::LazyLock;
+
+use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -124,7 +127,8 @@ impl Budget {
 
     /// As [`Budget::of_object`], for a row's content; `None` if it sets no limit. Parses only a content that may.
     pub(crate) fn in_workspace(content: &[u8]) -> Option<Self> {
-        memchr::memmem::find(content, ANNOTATION_PREFIX.as_bytes())?;
+        static PREFIX: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(ANNOTATION_PREFIX));
+        PREFIX.find(content)?;
         Some(Self::of_object(&serde_json::from_slice(content).ok()?)).filter(|budget| *budget != Self::default())
     }
 
