@@ -19,10 +19,11 @@ pub(crate) fn mirrored(state: &State, id: &ClusterId, description: &Value, wall_
     let phase = status["phase"].as_str()?;
     // Most workspaces have no initializers or terminators. For them the row need not be parsed.
     let is_plain = phase == "Ready" && LISTS.iter().all(|list| description["spec"][list].is_null());
-    if is_plain && !contains(&row.content, b"Inactive") {
+    let content = row.content.unpack();
+    if is_plain && !contains(&content, b"Inactive") {
         return None;
     }
-    let old = parse(&row.content);
+    let old = parse(&content);
     let mut new = old.clone();
     set_phase(&mut new, phase);
     copy_lists(&mut new, description);

@@ -83,7 +83,7 @@ impl Group {
     pub(crate) fn delete_workspace(&self, id: &str) {
         let state = self.state();
         let row = &state.tree().get(&cluster(id)).unwrap().row;
-        let mut content: Value = serde_json::from_slice(&row.content).unwrap();
+        let mut content: Value = serde_json::from_slice(&row.content.unpack()).unwrap();
         begin_deletion(&mut content, WALL_MS);
         let waits = content["status"]["terminators"].is_array();
         content["status"]["phase"] = if waits { "Terminating" } else { "Deleting" }.into();
@@ -169,7 +169,7 @@ impl Group {
             let scope = hanse_store::key::Scope { resource: resource.to_owned(), cluster: None, namespace: None };
             objects.extend(state.list(&scope, None).map(|(key, object)| (key.clone(), object.draft())));
         }
-        let rows = state.tree().iter().map(|(id, node)| (id.clone(), (node.row.deleted, node.row.content.clone())));
+        let rows = state.tree().iter().map(|(id, node)| (id.clone(), (node.row.deleted, node.row.content.unpack())));
         (objects, rows.collect())
     }
 }

@@ -152,7 +152,7 @@ impl<'a> Frame<'a> {
             remaining.add(key.resource(), finalizers);
         }
         if let Some(node) = state.tree().get(self.id) {
-            remaining.add_finalizers(&foreign_finalizers(&parse(&node.row.content), LOGICAL_CLUSTER));
+            remaining.add_finalizers(&foreign_finalizers(&parse(&node.row.content.unpack()), LOGICAL_CLUSTER));
         }
         remaining
     }
@@ -250,7 +250,7 @@ fn mark_deleting(value: &mut Value) {
 /// content is unchanged.
 fn update(state: &State, id: &ClusterId, wall_ms: u64, change: impl FnOnce(&mut Value)) -> Option<(Operation, usize)> {
     let node = state.tree().get(id)?;
-    let old = parse(&node.row.content);
+    let old = parse(&node.row.content.unpack());
     // Near the size limit of a row, keep only the essential fields, so that the update fits.
     let mut new = if node.row.content.len() > CONTENT_BYTES_MAX { shortened(&old) } else { old.clone() };
     begin_deletion(&mut new, wall_ms);

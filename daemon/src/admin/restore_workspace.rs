@@ -344,7 +344,8 @@ fn trusted(view: &State, vacancies: &Vacancies, signer: Option<&GroupId>) -> Vec
 
 /// Whether a workspace has been restored under its own id, from the backup with this mark.
 fn is_back(view: &State, id: &ClusterId, mark: &str) -> bool {
-    let has_mark = view.tree().get(id).is_some_and(|node| String::from_utf8_lossy(&node.row.content).contains(mark));
+    let has_mark =
+        view.tree().get(id).is_some_and(|node| String::from_utf8_lossy(&node.row.content.unpack()).contains(mark));
     has_mark && !view.is_content_lost(id)
 }
 

@@ -536,7 +536,6 @@ const MERGE_CHANGES_MAX: usize = 2048;
 mod tests {
     use std::sync::Arc;
 
-    use bytes::Bytes;
     use hanse_base::id::{Epoch, GroupId};
     use hanse_store::home::Home;
     use hanse_store::txn::Outcome;
@@ -590,7 +589,7 @@ mod tests {
         let mut anew = Documents::new(owner.clone(), ROWS_PER_DOCUMENT_MAX);
         for number in 0..2_000 {
             let id = cluster(&format!("w{number}"));
-            let (placements, content) = (Vec::new(), Bytes::new());
+            let (placements, content) = (Vec::new(), b"".into());
             anew.put(&Row { id, epoch: Epoch(1), version: 1, placements, deleted: false, content, custody: None })
                 .unwrap();
         }

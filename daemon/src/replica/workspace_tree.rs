@@ -160,7 +160,8 @@ fn fill<'a>(state: &'a State, mut levels: Vec<Level<'a>>, mut nodes: Vec<Node>, 
 
 fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -> Node {
     let known = state.tree().get(id);
-    let content: Value = known.and_then(|node| serde_json::from_slice(&node.row.content).ok()).unwrap_or_default();
+    let content: Value =
+        known.and_then(|node| serde_json::from_slice(&node.row.content.unpack()).ok()).unwrap_or_default();
     let phase = if known.is_some() && id.as_str() != ROOT {
         content["status"]["phase"].as_str().unwrap_or_default()
     } else {

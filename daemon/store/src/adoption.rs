@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId};
+use hanse_tree::packed::Packed;
 use hanse_tree::row::Row;
 use hanse_tree::tree::Changed;
 use serde::{Deserialize, Serialize};
@@ -209,12 +210,16 @@ fn adopted_row(row: &Row, group: &GroupId, time_ms: u64) -> Row {
     let with = |content: &[u8]| Row {
         epoch: Epoch(row.epoch.0.saturating_add(1)),
         version: row.version.saturating_add(1),
-        content: if row.deleted { Bytes::new() } else { lost_with_region(content, group.as_str(), time_ms) },
+        content: if row.deleted {
+            Packed::default()
+        } else {
+            lost_with_region(content, group.as_str(), time_ms).into()
+        },
         // The keys of a removed region count no more, and it gives nothing away.
         custody: None,
         ..row.clone()
     };
-    let marked = with(&row.content);
+    let marked = with(&row.content.unpack());
     // If the marked row is too large, drop its content and keep the mark.
     if marked.encode().is_ok() { marked } else { with(b"{}") }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch};
 use hanse_base::mutant::Mutant;
+use hanse_tree::batch::NewChange;
 use hanse_tree::document::{DocumentId, Merged};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
@@ -229,8 +230,13 @@ impl State {
     pub(crate) fn commit(&mut self) -> bool {
         let is_compact = self.format >= format::WITH_COMPACT_DOCUMENTS;
         let changes = if is_compact { self.own.commit_compactly() } else { self.own.commit() };
-        self.tree.share(&changes);
+        self.share_own(&changes);
         std::mem::take(&mut self.restarted) || !changes.is_empty()
+    }
+
+    /// Lets the tree's rows point into the changes of this group that have just written them.
+    pub(crate) fn share_own(&mut self, changes: &[NewChange]) {
+        self.tree.share(changes.iter().flat_map(|change| self.own.rows_of(&change.document, change.sequence)));
     }
 
     /// Checks the preconditions against this state. A dry run calls this instead of submitting the transaction.
@@ -415,7 +421,7 @@ impl State {
                 Err(_) => break,
             }
         }
-        let held: Vec<_> = (first..).take(merged.len()).filter_map(|at| documents.change(document, at)).collect();
+        let held: Vec<_> = (first..).take(merged.len()).flat_map(|at| documents.rows_of(document, at)).collect();
         self.others.insert(group.clone(), documents);
         let mut all = Changed::default();
         if Mutant::MergeSkips.lives() && merged.len() > 1 {
@@ -441,7 +447,7 @@ impl State {
                 all.paths.extend(changed.paths);
             }
         }
-        self.tree.share(&held);
+        self.tree.share(held);
         self.project(all);
         Ok(())
     }

@@ -139,11 +139,11 @@ impl State {
     fn saved_cluster(&self, id: &ClusterId) -> Option<SavedCluster> {
         let (parent, name, content) = if self.clusters.contains_key(id) {
             let node = self.tree.get(id)?;
-            (node.parent.clone()?, node.name.to_string(), node.row.content.clone())
+            (node.parent.clone()?, node.name.to_string(), node.row.content.unpack())
         } else {
             let mut row = self.parcel_row(id)?;
             let placement = row.placements.pop()?;
-            (placement.parent, placement.name.to_string(), row.content)
+            (placement.parent, placement.name.to_string(), row.content.unpack())
         };
         Some(SavedCluster { id: id.clone(), parent, name, content })
     }

@@ -147,9 +147,9 @@ impl State {
         Ok(())
     }
 
-    /// Updates `budgets` from a workspace's row.
-    pub(crate) fn index_budget(&mut self, id: &ClusterId) {
-        match self.tree.get(id).and_then(|node| Budget::in_workspace(&node.row.content)) {
+    /// Updates `budgets` from the content of a workspace's row.
+    pub(crate) fn index_budget(&mut self, id: &ClusterId, content: &[u8]) {
+        match Budget::in_workspace(content) {
             Some(budget) => drop(self.budgets.insert(id.clone(), Box::new(budget))),
             None if self.budgets.contains_key(id) => drop(self.budgets.remove(id)),
             None => {}

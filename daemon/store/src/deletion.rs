@@ -59,7 +59,7 @@ impl State {
     /// Whether a workspace has lost its objects, by a restore or with its region.
     #[must_use]
     pub fn is_content_lost(&self, id: &ClusterId) -> bool {
-        self.tree.get(id).is_some_and(|node| is_content_lost(&node.row.content))
+        self.tree.get(id).is_some_and(|node| is_content_lost(&node.row.content.unpack()))
     }
 
     /// The live descendants of a workspace that have their content and are not being deleted.
@@ -114,7 +114,7 @@ impl State {
             deletion: Option<Order>,
         }
         let node = self.tree.get(id).filter(|node| !node.row.deleted && self.is_ending(id))?;
-        serde_json::from_slice::<Content>(&node.row.content).ok()?.deletion
+        serde_json::from_slice::<Content>(&node.row.content.unpack()).ok()?.deletion
     }
 
     /// Adds the deletion order to the content of a row whose deletion starts or continues. Writers cannot set, change

@@ -47,6 +47,7 @@ impl State {
         counted.count_budgets();
         assert_eq!(counted.tally, self.tally, "the use of each subtree is counted");
         assert_eq!((&counted.reported, &counted.budgets), (&self.reported, &self.budgets), "the budgets are known");
+        assert_eq!(counted.mounting, self.mounting, "the mounts are known");
         assert_eq!(self.find_moved(), self.moved, "the moved workspaces are known");
     }
 

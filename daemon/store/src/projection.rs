@@ -1,10 +1,11 @@
 //! Projects the tree into Workspace objects: one for each node that has a parent, stored in that parent under the
 //! node's name. They are ordinary objects with this group's own revisions, so every region reads them locally.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_tree::tree::{Changed, Node};
+use memchr::memmem::Finder;
 
 use crate::event_kind::EventKind;
 use crate::format;
@@ -38,7 +39,7 @@ impl State {
         }
         let mut concerned = Vec::new();
         for (took_children, id) in before {
-            self.index_budget(&id);
+            self.index_row(&id);
             self.index_move(&id);
             self.tally.unsettle(id.clone());
             concerned.append(&mut self.index_order(&id));
@@ -48,6 +49,24 @@ impl State {
             concerned.push(id);
         }
         concerned.iter().for_each(|id| self.judge(id));
+    }
+
+    /// Updates `budgets` and `mounting` from a workspace's row, so that no request has to unpack it.
+    pub(crate) fn index_row(&mut self, id: &ClusterId) {
+        static MOUNT: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""mount""#));
+        let content = self.tree.get(id).map(|node| node.row.content.unpack()).unwrap_or_default();
+        self.index_budget(id, &content);
+        if MOUNT.find(&content).is_some() {
+            self.mounting.insert(id.clone());
+        } else if self.mounting.contains(id) {
+            self.mounting.remove(id);
+        }
+    }
+
+    /// Whether a workspace may have `spec.mount`. Few others do.
+    #[must_use]
+    pub fn may_be_mount(&self, id: &ClusterId) -> bool {
+        self.mounting.contains(id)
     }
 
     /// Like [`State::project`], for all nodes. Needed when the fields that the region adds to every Workspace have
@@ -82,7 +101,7 @@ impl State {
         let Some(node) = self.tree.get(id) else { return false };
         match self.shown.get(id) {
             Some(_) => self.shows_deletion(id),
-            None => node.row.deleted || is_deleting(&node.row.content),
+            None => node.row.deleted || is_deleting(&node.row.content.unpack()),
         }
     }
 
@@ -123,7 +142,7 @@ impl State {
             conflict: node.conflict.then(|| (&*node.claimed_name, self.tree.child(parent, &node.claimed_name))),
             is_orphan: self.format >= format::WITH_ORDERS && self.tree.is_orphan(id),
         };
-        Some((key, render(&facts, &node.row.content)))
+        Some((key, render(&facts, &node.row.content.unpack())))
     }
 
     /// The region of a group. A region's one group has the region's name.

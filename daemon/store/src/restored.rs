@@ -142,7 +142,8 @@ impl State {
         self.staged.clear();
         self.membership = Arc::new(self.membership.revived(own, at_ms));
         self.restored = Some(Restored { at_ms, backup, begun, lost: 0, learned: OrdSet::new() });
-        self.tree.share(&self.own.restart_above(&[]));
+        let changes = self.own.restart_above(&[]);
+        self.share_own(&changes);
     }
 
     /// The record of the group's restore; `None` if it was never restored from a backup.
@@ -191,7 +192,7 @@ impl State {
         // The group pulls next. It may know an arrival that the backup lacked, and must not see the epoch before it.
         if learned.whole && self.format >= format::WITH_RESTATED_MOVES {
             let changes = self.own.restate(|row| row.custody.is_some());
-            self.tree.share(&changes);
+            self.share_own(&changes);
             self.restarted |= !changes.is_empty();
         }
         if let Some(restored) = &mut self.restored {
@@ -266,7 +267,7 @@ impl State {
             };
             let row = lost_row(&row, placement, restored_ms);
             steps.state.clusters.insert(row.id.clone(), cluster_of(&row));
-            if is_deleting(&row.content) {
+            if is_deleting(&row.content.unpack()) {
                 steps.state.ending_clusters.insert(row.id.clone());
             }
             steps.write(row)?;
@@ -284,7 +285,8 @@ impl State {
             .positions()
             .any(|(ordinal, generation, _)| own.get(ordinal).is_none_or(|(held, _)| held <= generation));
         if taken {
-            self.tree.share(&self.own.restart_above(std::slice::from_ref(seen)));
+            let changes = self.own.restart_above(std::slice::from_ref(seen));
+            self.share_own(&changes);
             self.restarted = true;
         }
     }
@@ -298,14 +300,14 @@ fn lost_row(row: &Row, placement: Placement, restored_ms: u64) -> Row {
         version: row.version.saturating_add(1),
         placements: vec![placement.clone()],
         deleted: false,
-        content,
+        content: content.into(),
         custody: row.custody.clone(),
     };
-    let marked = with(lost(&row.content, restored_ms));
+    let marked = with(lost(&row.content.unpack(), restored_ms));
     // If the marked row is too large, drop its content and keep the mark.
     if marked.encode().is_ok() { marked } else { with(lost(b"{}", restored_ms)) }
 }
 
 pub(crate) fn cluster_of(row: &Row) -> Cluster {
-    Cluster { epoch: row.epoch.max(Epoch(1)), deleting: is_deleting(&row.content) }
+    Cluster { epoch: row.epoch.max(Epoch(1)), deleting: is_deleting(&row.content.unpack()) }
 }

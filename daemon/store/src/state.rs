@@ -46,8 +46,8 @@ pub const ROOT: &str = "root";
 /// - every object's logical cluster is at home here, in transit, or `system:`, except for Workspace objects: these are the
 ///   projection of the tree, one for each node that has a parent, and `shown` has their keys;
 /// - the tree has the rows of all documents, this group's and other groups', except those in `ignored`;
-/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed`, `orders`, `tally`, `reported`, `budgets` and `moved` are
-///   exact indexes of the objects, clusters and tree.
+/// - `ending_namespaces`, `inactive`, `ending_clusters`, `doomed`, `orders`, `tally`, `reported`, `budgets`, `mounting`
+///   and `moved` are exact indexes of the objects, clusters and tree.
 #[derive(Debug, Clone)]
 pub struct State {
     pub(crate) group: GroupId,
@@ -86,6 +86,8 @@ pub struct State {
     pub(crate) reported: OrdMap<ClusterId, Use>,
     /// The budgets that rows set.
     pub(crate) budgets: OrdMap<ClusterId, Box<Budget>>,
+    /// The workspaces whose row contains the word `"mount"`.
+    pub(crate) mounting: OrdSet<ClusterId>,
     /// The workspaces whose row has a later epoch than the first, deleted ones included.
     pub(crate) moved: OrdSet<ClusterId>,
     /// Rows whose id has another owner: those of former homes, this group among them, and mere claims.
@@ -133,6 +135,7 @@ impl State {
             tally: Tally::default(),
             reported: OrdMap::new(),
             budgets: OrdMap::new(),
+            mounting: OrdSet::new(),
             moved: OrdSet::new(),
             ignored: OrdSet::new(),
             shown: OrdMap::new(),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, is_segment};
+use hanse_tree::packed::Packed;
 use hanse_tree::row::{Placement, Row};
 
 use crate::apply::{Steps, malformed};
@@ -30,7 +31,7 @@ impl Steps<'_> {
             version: 1,
             placements: vec![placement],
             deleted: false,
-            content,
+            content: content.into(),
             custody: None,
         };
         expect_storable(&row)?;
@@ -55,7 +56,7 @@ impl Steps<'_> {
         if deleting {
             self.state.ending_clusters.insert(id.clone());
         }
-        self.write(Row { version: row.version.saturating_add(1), content, ..row })
+        self.write(Row { version: row.version.saturating_add(1), content: content.into(), ..row })
     }
 
     pub(crate) fn move_workspace(
@@ -91,7 +92,7 @@ impl Steps<'_> {
         self.state.clusters.remove(id);
         self.state.content.forget(id);
         self.state.ending_clusters.remove(id);
-        self.write(Row { version: row.version.saturating_add(1), deleted: true, content: Bytes::new(), ..row })
+        self.write(Row { version: row.version.saturating_add(1), deleted: true, content: Packed::default(), ..row })
     }
 
     pub(crate) fn reserve_name(&mut self, parent: &ClusterId, name: &str, id: ClusterId) -> Result<(), Refusal> {

@@ -7,7 +7,6 @@
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::{Placement, Row};
@@ -66,7 +65,7 @@ fn creations(count: u32) {
     println!("tree, a path:             {}", each(start.elapsed(), 10_000));
     let start = Instant::now();
     for index in 0..1_000 {
-        let changed = Row { version: 2, content: Bytes::from(vec![b'd'; CONTENT_BYTES]), ..row(index * 7 % count) };
+        let changed = Row { version: 2, content: [b'd'; CONTENT_BYTES].into(), ..row(index * 7 % count) };
         documents.put(&changed).unwrap();
         black_box((documents.log(), documents.commit(), tree.clone(), tree.put(&group, changed)));
     }

@@ -7,9 +7,7 @@ use hanse_base::id::GroupId;
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
-use crate::change;
 use crate::document::{CHANGE_BYTES_MAX, Document, DocumentId};
-use crate::row::Row;
 
 /// One change of a document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,15 +18,6 @@ pub struct NewChange {
     pub sequence: u64,
     /// The change in automerge's encoding.
     pub bytes: Bytes,
-}
-
-impl NewChange {
-    /// The rows that it writes. Their contents are parts of its bytes.
-    pub(crate) fn rows(&self) -> impl Iterator<Item = Row> + '_ {
-        let writes = change::read(&self.bytes).into_iter().flat_map(|claims| claims.writes);
-        // Writes that forget a row or start a generation do not decode as rows, and are skipped.
-        writes.filter_map(|(_, value)| Row::decode_shared(&self.bytes.slice(value)).ok())
-    }
 }
 
 /// The changes that a copy is to merge next, in this order.
@@ -164,7 +153,7 @@ impl ChangeLog {
                     return batch;
                 }
                 bytes += change.len();
-                batch.changes.push(NewChange { document: document.id().clone(), sequence, bytes: change.clone() });
+                batch.changes.push(NewChange { document: document.id().clone(), sequence, bytes: change.unpack() });
                 sequence += 1;
             }
         }

@@ -7,9 +7,11 @@ use std::num::NonZeroU64;
 use automerge::{ActorId, Automerge, AutomergeError, Change, ChangeHash};
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
-use imbl::{OrdMap, Vector};
+use imbl::OrdMap;
 
 use crate::change::{self, Claims, Position, Write};
+use crate::log::Log;
+use crate::packed::Packed;
 use crate::row::{Row, RowError};
 
 /// Identifies a document and its generation.
@@ -94,8 +96,7 @@ pub struct Merged {
 pub struct Document {
     id: DocumentId,
     actor: ActorId,
-    /// All changes, as automerge encodes them. Change `n` is at index `n - 1`.
-    log: Vector<Bytes>,
+    log: Log,
     head: Option<ChangeHash>,
     operations: u32,
     registers: OrdMap<ClusterId, Register>,
@@ -125,7 +126,7 @@ impl Document {
         Self {
             actor: id.actor(),
             id,
-            log: Vector::new(),
+            log: Log::default(),
             head: None,
             operations: 0,
             registers: OrdMap::new(),
@@ -148,7 +149,7 @@ impl Document {
 
     /// Writes the bytes of a row.
     pub(crate) fn put_encoded(&mut self, id: &ClusterId, bytes: Vec<u8>) {
-        if self.value(id).is_some_and(|held| held == bytes) {
+        if self.value(id).is_some_and(|held| held.len() == bytes.len() && held.unpack() == bytes) {
             self.pending.remove(id);
         } else {
             self.pending.insert(id.clone(), bytes.into());
@@ -182,7 +183,11 @@ impl Document {
             return Err(DocumentError::Malformed("sequence"));
         }
         if let Some(held) = self.change(sequence) {
-            return if *held == *change { Ok(Merged::default()) } else { Err(DocumentError::Diverged(sequence)) };
+            return if held.unpack() == change {
+                Ok(Merged::default())
+            } else {
+                Err(DocumentError::Diverged(sequence))
+            };
         }
         if sequence > expected {
             return Err(DocumentError::Gap { expected, got: sequence });
@@ -224,7 +229,7 @@ impl Document {
     pub fn restarted(&self, generation: u32) -> (Self, Vec<Bytes>) {
         let mut next = Self::create(DocumentId { generation, ..self.id.clone() });
         let values: Vec<(&str, Bytes)> =
-            self.live_registers().map(|(id, register)| (id.as_str(), self.read(register))).collect();
+            self.live_registers().map(|(id, register)| (id.as_str(), self.read(register).unpack())).collect();
         let writes: Vec<(&str, &[u8])> = values.iter().map(|(key, value)| (*key, &**value)).collect();
         let parts = parts(&writes);
         let count = u32::try_from(parts.len().max(1)).expect("fewer changes than rows");
@@ -261,7 +266,7 @@ impl Document {
         self.live == 0
     }
 
-    /// Bytes of all changes: what the document costs in memory, nearly, and on disk.
+    /// Bytes of all changes: what the document costs on disk, and at most in memory.
     #[must_use]
     pub fn history_bytes(&self) -> usize {
         self.history_bytes
@@ -298,7 +303,7 @@ impl Document {
         self.value(id).map(|bytes| decode(&bytes))
     }
 
-    /// All committed rows, by id.
+    /// All committed rows, by id. They point into the changes, and keep them alive.
     pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
         self.live_registers().map(|(_, register)| decode(&self.read(register)))
     }
@@ -309,10 +314,11 @@ impl Document {
         later.map(|(_, register)| decode(&self.read(register)))
     }
 
-    /// As [`Self::rows`], with contents that are parts of the changes.
-    pub(crate) fn shared_rows(&self) -> impl Iterator<Item = Row> + '_ {
-        let row = |(_, register)| Row::decode_shared(&self.read(register)).expect("a row is checked before it is held");
-        self.live_registers().map(row)
+    /// The rows that one change writes. Writes that forget a row or start a generation do not decode, and are skipped.
+    pub(crate) fn rows_of(&self, sequence: u64) -> Vec<Row> {
+        let Some((held, bytes)) = self.change(sequence).map(|held| (held, held.unpack())) else { return Vec::new() };
+        let writes = change::read(&bytes).into_iter().flat_map(|claims| claims.writes);
+        writes.filter_map(|(_, value)| Row::decode_shared(&bytes[value.clone()], &held.slice(value)).ok()).collect()
     }
 
     /// The ids of all committed rows, sorted.
@@ -322,15 +328,15 @@ impl Document {
 
     /// A change by its sequence.
     #[must_use]
-    pub fn change(&self, sequence: u64) -> Option<&Bytes> {
-        self.log.get(usize::try_from(sequence.checked_sub(1)?).ok()?)
+    pub fn change(&self, sequence: u64) -> Option<&Packed> {
+        self.log.get(sequence)
     }
 
     /// The hash of a change, by its sequence.
     pub(crate) fn hash(&self, sequence: u64) -> Option<[u8; 32]> {
         self.change(sequence)?;
         match self.change(sequence + 1) {
-            Some(next) => change::read(next).ok()?.dependency?.try_into().ok(),
+            Some(next) => change::read(&next.unpack()).ok()?.dependency?.try_into().ok(),
             None => self.head.map(|head| head.0),
         }
     }
@@ -356,7 +362,7 @@ impl Document {
     }
 
     /// The committed bytes of a row.
-    pub(crate) fn value(&self, id: &ClusterId) -> Option<Bytes> {
+    pub(crate) fn value(&self, id: &ClusterId) -> Option<Packed> {
         self.registers.get(id).filter(|register| register.length > 0).map(|register| self.read(register))
     }
 
@@ -369,10 +375,10 @@ impl Document {
     pub fn save(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(1 + self.history_bytes + 4 * self.log.len());
         bytes.push(SAVED_VERSION);
-        for change in &self.log {
+        for change in self.log.iter().map(Packed::unpack) {
             let length = u32::try_from(change.len()).expect("changes are bounded");
             bytes.extend(length.to_le_bytes());
-            bytes.extend_from_slice(change);
+            bytes.extend_from_slice(&change);
         }
         bytes
     }
@@ -390,20 +396,20 @@ impl Document {
         if *version != SAVED_VERSION {
             return Err(DocumentError::Malformed("version of a saved document"));
         }
+        let mut last = None;
         while !rest.is_empty() {
             let (length, after) = rest.split_first_chunk().ok_or(DocumentError::Malformed("saved document"))?;
             let length = u32::from_le_bytes(*length) as usize;
             let change = after.get(..length).ok_or(DocumentError::Malformed("saved document"))?;
             let claims = document.claims(change)?;
-            if claims.dependency.map(change::checksum_of_hash) != document.log.last().map(|last| change::checksum(last))
-            {
+            if claims.dependency.map(change::checksum_of_hash) != last.map(change::checksum) {
                 return Err(DocumentError::Diverged(claims.sequence));
             }
             document.admit(&claims.values(change))?;
-            document.index(Bytes::copy_from_slice(change), claims);
-            rest = &after[length..];
+            document.index(change, claims);
+            (last, rest) = (Some(change), &after[length..]);
         }
-        let head = document.log.last().map(|last| change::hash(last).ok_or(DocumentError::Malformed("checksum")));
+        let head = last.map(|last| change::hash(last).ok_or(DocumentError::Malformed("checksum")));
         Ok(Self { head: head.transpose()?, ..document })
     }
 
@@ -413,8 +419,8 @@ impl Document {
     /// Automerge refuses a change, which would be an error of this module.
     pub fn automerge(&self) -> Result<Automerge, AutomergeError> {
         let mut automerge = Automerge::new();
-        for bytes in &self.log {
-            automerge.load_incremental(bytes)?;
+        for change in self.log.iter() {
+            automerge.load_incremental(&change.unpack())?;
         }
         Ok(automerge)
     }
@@ -428,11 +434,10 @@ impl Document {
         assert_eq!(live.len(), self.live, "live rows of {}", self.id);
         let bytes: usize = live.iter().map(|(_, register)| register.length as usize).sum();
         assert_eq!(bytes, self.live_bytes, "bytes of live rows of {}", self.id);
-        let history: usize = self.log.iter().map(Bytes::len).sum();
+        let history: usize = self.log.iter().map(Packed::len).sum();
         assert_eq!(history, self.history_bytes, "bytes of changes of {}", self.id);
         for (id, register) in live {
-            let row = Row::decode(&self.read(register)).expect("a held row is valid");
-            assert_eq!(row.id, *id, "a row stands in its own register");
+            assert_eq!(decode(&self.read(register)).id, *id, "a row stands in its own register");
         }
     }
 
@@ -474,7 +479,7 @@ impl Document {
     /// Writes the next change.
     fn append(&mut self, writes: &[(&str, &[u8])]) -> Bytes {
         let encoded = self.encode(writes);
-        self.hold(&encoded)
+        self.hold(&encoded).unpack()
     }
 
     fn encode(&self, writes: &[(&str, &[u8])]) -> Change {
@@ -494,16 +499,16 @@ impl Document {
     }
 
     /// Makes a change, valid here, part of the document.
-    fn hold(&mut self, change: &Change) -> Bytes {
-        let bytes = Bytes::copy_from_slice(change.raw_bytes());
-        self.index(bytes.clone(), change::read(&bytes).expect("what automerge has written can be read"));
+    fn hold(&mut self, change: &Change) -> Packed {
+        let bytes = change.raw_bytes();
         self.head = Some(change.hash());
-        bytes
+        self.index(bytes, change::read(bytes).expect("what automerge has written can be read"))
     }
 
     /// Appends a change to the log, and points its registers at it.
-    fn index(&mut self, bytes: Bytes, claims: Claims<'_>) {
+    fn index(&mut self, bytes: &[u8], claims: Claims<'_>) -> Packed {
         let sequence = u32::try_from(self.next_sequence()).expect("a document has fewer changes than operations");
+        let held = self.log.push(bytes, &claims);
         for (key, value) in claims.writes {
             self.operations += 1;
             if key == RESTATED_KEY {
@@ -522,16 +527,16 @@ impl Document {
             self.live_bytes = self.live_bytes + value.len() - before;
         }
         self.history_bytes += bytes.len();
-        self.log.push_back(bytes);
+        held
     }
 
     fn live_registers(&self) -> impl Iterator<Item = (&ClusterId, &Register)> + '_ {
         self.registers.iter().filter(|(_, register)| register.length > 0)
     }
 
-    fn read(&self, register: &Register) -> Bytes {
-        let start = register.start as usize;
-        self.log[register.sequence as usize - 1].slice(start..start + register.length as usize)
+    fn read(&self, register: &Register) -> Packed {
+        let (start, change) = (register.start as usize, self.log.get(register.sequence.into()));
+        change.expect("registers point into the log").slice(start..start + register.length as usize)
     }
 }
 
@@ -541,8 +546,8 @@ impl fmt::Debug for Document {
     }
 }
 
-fn decode(bytes: &[u8]) -> Row {
-    Row::decode(bytes).expect("a row is checked before it is held")
+fn decode(value: &Packed) -> Row {
+    Row::decode_shared(&value.unpack(), value).expect("a row is checked before it is held")
 }
 
 /// How many changes restate the generation before.

@@ -225,12 +225,11 @@ impl Documents {
         }
     }
 
-    /// A change that is held, in the memory that the document has it in.
+    /// The rows that a change writes, if it is held. They point into the change.
     #[must_use]
-    pub fn change(&self, id: &DocumentId, sequence: u64) -> Option<NewChange> {
+    pub fn rows_of(&self, id: &DocumentId, sequence: u64) -> Vec<Row> {
         let mut generations = [&self.current, &self.incoming].into_iter().filter_map(|held| held.get(&id.ordinal));
-        let bytes = generations.find(|document| document.id() == id)?.change(sequence)?.clone();
-        Some(NewChange { document: id.clone(), sequence, bytes })
+        generations.find(|document| document.id() == id).map_or_else(Vec::new, |document| document.rows_of(sequence))
     }
 
     /// The cursor from which this copy continues to pull.
@@ -267,14 +266,9 @@ impl Documents {
         self.current.get(self.homes.get(id)?)?.get(id)
     }
 
-    /// All committed rows, by document and id.
+    /// All committed rows, by document and id. Their contents take no memory of their own while their generation lasts.
     pub fn rows(&self) -> impl Iterator<Item = Row> + '_ {
         self.current.values().flat_map(Document::rows)
-    }
-
-    /// As [`Self::rows`], with contents that take no memory of their own while their generation lasts.
-    pub fn shared_rows(&self) -> impl Iterator<Item = Row> + '_ {
-        self.current.values().flat_map(Document::shared_rows)
     }
 
     /// The documents, by ordinal.
@@ -294,7 +288,7 @@ impl Documents {
         self.current.values().all(Document::is_empty)
     }
 
-    /// Bytes of all changes: what the documents cost in memory, nearly, and on disk.
+    /// Bytes of all changes: what the documents cost on disk, and at most in memory.
     #[must_use]
     pub fn history_bytes(&self) -> usize {
         self.current.values().chain(self.incoming.values()).map(Document::history_bytes).sum()
@@ -433,7 +427,7 @@ impl Documents {
         self.incoming.remove(&ordinal);
         merged.rows.extend(
             document
-                .shared_rows()
+                .rows()
                 .filter(|row| before.as_ref().and_then(|before| before.value(&row.id)) != document.value(&row.id)),
         );
         Ok(merged)

@@ -17,6 +17,7 @@
 //! its changes, in automerge's own encoding, and not as a loaded automerge object. With one writer, the last change of
 //! a register is its value, so reading, writing and merging need no more, and the cost of a creation does not grow with
 //! the document. [`document::Document::automerge`] returns the loaded object, and tests check that both agree.
+//! The changes are compressed in memory, and the rows of the tree point into them ([`packed`]).
 //!
 //! A group's rows are split over documents of bounded size. A document's changes are numbered, so the sync state is a
 //! cursor. `structure` orders all placements (creations, renames, moves) and drops those that would close a cycle.
@@ -24,10 +25,12 @@
 //!
 //! Reading order: [`row`], [`document`], [`documents`], [`batch`], [`tree`].
 
+pub mod packed;
 pub mod row;
 
 mod change;
 pub mod document;
+mod log;
 
 pub mod batch;
 pub mod documents;

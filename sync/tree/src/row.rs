@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
 use serde::{Deserialize, Serialize};
+
+use crate::packed::Packed;
 
 /// One placement of a workspace in the tree: its creation, a move or a rename. Placements of all workspaces form one
 /// order by `(lamport, group, id of the workspace, position in the row)`.
@@ -37,7 +38,7 @@ pub struct Row {
     /// The workspace is gone. The row stays as a tombstone, because others may hold children of it.
     pub deleted: bool,
     /// The content of the Workspace object (type, phase, labels, ...); opaque to the tree.
-    pub content: Bytes,
+    pub content: Packed,
     /// Set from the first time that the logical cluster leaves a home.
     pub custody: Option<Arc<Custody>>,
 }
@@ -101,7 +102,9 @@ impl Row {
     pub fn encode(&self) -> Result<Vec<u8>, RowError> {
         self.check()?;
         let size = 96 + self.content.len() + 160 * self.placements.len();
-        let mut bytes = postcard::to_extend(&v1::Row::from(self), v1::start(size)).ok().ok_or(RowError::Malformed)?;
+        let content = self.content.unpack();
+        let mut bytes =
+            postcard::to_extend(&v1::Row::of(self, &content), v1::start(size)).ok().ok_or(RowError::Malformed)?;
         if let Some(custody) = &self.custody {
             bytes[0] = WITH_CUSTODY;
             bytes = postcard::to_extend(&**custody, bytes).ok().ok_or(RowError::Malformed)?;
@@ -114,15 +117,18 @@ impl Row {
     /// # Errors
     /// The bytes are not a row, or one that breaks a limit.
     pub fn decode(bytes: &[u8]) -> Result<Self, RowError> {
-        Self::decode_with(bytes, Bytes::copy_from_slice)
+        Self::decode_with(bytes, |content| content.into())
     }
 
-    /// As [`Row::decode`], without a copy of the content: the row keeps the whole allocation of the bytes alive.
-    pub(crate) fn decode_shared(bytes: &Bytes) -> Result<Self, RowError> {
-        Self::decode_with(bytes, |content| bytes.slice_ref(content))
+    /// As [`Row::decode`], without a copy of the content: the row points into `held`, which has the same bytes.
+    pub(crate) fn decode_shared(bytes: &[u8], held: &Packed) -> Result<Self, RowError> {
+        Self::decode_with(bytes, |content| {
+            let start = content.as_ptr().addr() - bytes.as_ptr().addr();
+            held.slice(start..start + content.len())
+        })
     }
 
-    fn decode_with(bytes: &[u8], keep: impl FnOnce(&[u8]) -> Bytes) -> Result<Self, RowError> {
+    fn decode_with(bytes: &[u8], keep: impl FnOnce(&[u8]) -> Packed) -> Result<Self, RowError> {
         if bytes.len() > ROW_BYTES_MAX {
             return Err(RowError::TooLarge(bytes.len()));
         }
@@ -168,11 +174,10 @@ impl Row {
 }
 
 mod v1 {
-    use bytes::Bytes;
     use hanse_base::id::{ClusterId, Epoch, GroupId};
     use serde::{Deserialize, Serialize};
 
-    use super::RowError;
+    use super::{Packed, RowError};
 
     pub(super) const VERSION: u8 = 1;
 
@@ -203,8 +208,8 @@ mod v1 {
         reserved: bool,
     }
 
-    impl<'a> From<&'a super::Row> for Row<'a> {
-        fn from(row: &'a super::Row) -> Self {
+    impl<'a> Row<'a> {
+        pub(super) fn of(row: &'a super::Row, content: &'a [u8]) -> Self {
             let placements = row.placements.iter().map(|placement| Placement {
                 lamport: placement.lamport,
                 group: placement.group.as_str(),
@@ -218,13 +223,11 @@ mod v1 {
                 version: row.version,
                 placements: placements.collect(),
                 deleted: row.deleted,
-                content: &row.content,
+                content,
             }
         }
-    }
 
-    impl Row<'_> {
-        pub(super) fn owned(self, keep: impl FnOnce(&[u8]) -> Bytes) -> Result<super::Row, RowError> {
+        pub(super) fn owned(self, keep: impl FnOnce(&[u8]) -> Packed) -> Result<super::Row, RowError> {
             let mut placements = Vec::with_capacity(self.placements.len());
             for placement in self.placements {
                 placements.push(super::Placement {
@@ -261,7 +264,6 @@ const WITH_CUSTODY: u8 = 2;
 mod tests {
     use std::sync::Arc;
 
-    use bytes::Bytes;
     use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
     use proptest::prelude::{any, proptest};
 
@@ -285,7 +287,7 @@ mod tests {
             placements: vec![placement(7, "root", "org"), placement(9, "b", "c")],
             deleted: false,
             custody: None,
-            content: Bytes::from_static(b"{}"),
+            content: b"{}".into(),
         }
     }
 

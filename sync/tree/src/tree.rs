@@ -10,7 +10,6 @@ use hanse_base::id::{ClusterId, GroupId};
 use imbl::{OrdMap, OrdSet};
 
 use self::update::Work;
-use crate::batch::NewChange;
 use crate::name::{Bid, Bids};
 use crate::row::{Placement, Row};
 use crate::structure::{self, Effect, Key};
@@ -101,10 +100,10 @@ impl Tree {
         self.settle(work)
     }
 
-    /// Saves memory: makes the rows share their content with the changes that have just written them. The tree's value
-    /// is unchanged. A restarted document rewrites all its rows, so no row keeps the previous generation alive.
-    pub fn share(&mut self, changes: &[NewChange]) {
-        for row in changes.iter().flat_map(NewChange::rows) {
+    /// Saves memory: makes the rows share their content with these, which point into the changes that have just
+    /// written them. The tree's value is unchanged. A restarted document rewrites all its rows, so no row keeps the previous generation alive.
+    pub fn share(&mut self, rows: impl IntoIterator<Item = Row>) {
+        for row in rows {
             if let Some(entry) = self.nodes.get_mut(&row.id).filter(|entry| entry.node.row.content == row.content) {
                 Arc::make_mut(&mut Arc::make_mut(entry).node.row).content = row.content;
             }

@@ -1,6 +1,5 @@
 //! Targets for the workspace tree: rows, changes, saved documents, and the batches that are sent.
 
-use bytes::Bytes;
 use hanse_base::id::{Epoch, GroupId, Revision};
 use hanse_tree::batch::{Batch, Cursor};
 use hanse_tree::document::DocumentId;
@@ -41,7 +40,7 @@ fn rows() -> Vec<Row> {
             })
             .collect(),
         deleted: own == "w3",
-        content: Bytes::from_static(b"{}"),
+        content: b"{}".into(),
     };
     let custody = Custody {
         heir: Some(group("us")),

@@ -85,7 +85,7 @@ pub fn type_of(state: &State, id: &ClusterId) -> Option<(ClusterId, String)> {
     if id.as_str() == ROOT {
         return Some((root(), ROOT.to_owned()));
     }
-    let row: Row = serde_json::from_slice(&state.tree().get(id)?.row.content).ok()?;
+    let row: Row = serde_json::from_slice(&state.tree().get(id)?.row.content.unpack()).ok()?;
     let cluster = row.metadata.annotations.get(TYPE_CLUSTER).map_or(ROOT, String::as_str);
     Some((ClusterId::new(cluster).ok()?, row.spec["type"]["name"].as_str()?.to_owned()))
 }

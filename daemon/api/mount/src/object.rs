@@ -1,12 +1,9 @@
 //! Reads ClusterMounts and ClusterAgents from local objects or their published copies.
 
-use std::sync::LazyLock;
-
 use hanse_base::id::{ClusterId, RegionName};
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::{items, text};
 use hanse_store::state::State;
-use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -30,10 +27,8 @@ pub fn referred(workspace: &Value) -> Option<&str> {
 /// The parent and name of a workspace's ClusterMount. Every request calls this, so it avoids parsing the rows of
 /// ordinary workspaces.
 pub fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
-    static FINDER: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(API_VERSION));
-    let node = state.tree().get(cluster)?;
-    FINDER.find(&node.row.content)?;
-    Some((node.parent.clone()?, referred(&serde_json::from_slice(&node.row.content).ok()?)?.to_owned()))
+    let node = state.may_be_mount(cluster).then(|| state.tree().get(cluster))??;
+    Some((node.parent.clone()?, referred(&serde_json::from_slice(&node.row.content.unpack()).ok()?)?.to_owned()))
 }
 
 /// Whether the text is the path of a mounted cluster.

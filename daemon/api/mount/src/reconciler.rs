@@ -219,7 +219,7 @@ fn operations(
 /// Phase and condition of the Workspace, as kcp's pkg/reconciler/tenancy/workspacemounts sets them.
 fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_ms: u64) -> Option<Operation> {
     let row = &state.tree().get(id).filter(|_| state.cluster(id).is_some() && is_mutual(state, (key, id)))?.row;
-    let mut workspace = parsed(&row.content).ok()?;
+    let mut workspace = parsed(&row.content.unpack()).ok()?;
     let mut condition = json!({"type": CONDITION, "status": "True", "lastTransitionTime": time(now_ms)});
     let phase = if status["phase"] == "Ready" { "Ready" } else { "Unavailable" };
     if phase != "Ready" {

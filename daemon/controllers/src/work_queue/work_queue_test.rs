@@ -185,7 +185,7 @@ fn a_workspace_waits_for_finalizers_and_says_so() {
     // The last finalizer goes: the home's row is written, as the API does it.
     let state = group.state();
     let row = &state.tree().get(&cluster("a")).unwrap().row;
-    let mut content: Value = serde_json::from_slice(&row.content).unwrap();
+    let mut content: Value = serde_json::from_slice(&row.content.unpack()).unwrap();
     content["metadata"]["finalizers"] = json!(["core.kcp.io/logicalcluster"]);
     let content = Bytes::from(content.to_string());
     group.apply(vec![Operation::UpdateWorkspace { id: cluster("a"), version: row.version, content, deleting: true }]);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
+use hanse_tree::packed::Packed;
 use hanse_tree::row::{Custody, FORMER_MAX, Row};
 use serde::{Deserialize, Serialize};
 
@@ -57,7 +57,7 @@ impl Steps<'_> {
                 version: 0,
                 placements: Vec::new(),
                 deleted: false,
-                content: Bytes::new(),
+                content: Packed::default(),
                 custody: None,
             }),
             None => Err(Refusal::NotHome { cluster: id.clone() }),

@@ -78,12 +78,13 @@ impl Steps<'_> {
         }
         let marked = |content: &[u8]| Row {
             version: row.version.saturating_add(1),
-            content: if id.as_str() == ROOT { row.content.clone() } else { lost(content, restored_ms) },
+            content: if id.as_str() == ROOT { row.content.clone() } else { lost(content, restored_ms).into() },
             custody: row.custody.clone().map(|custody| self.arrived_now(&custody)),
             ..row.clone()
         };
         // If the marked row is too large, drop its content and keep the mark.
-        let row = Some(marked(&row.content)).filter(|row| row.encode().is_ok()).unwrap_or_else(|| marked(b"{}"));
+        let row =
+            Some(marked(&row.content.unpack())).filter(|row| row.encode().is_ok()).unwrap_or_else(|| marked(b"{}"));
         self.own(row)
     }
 

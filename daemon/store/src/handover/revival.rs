@@ -125,7 +125,7 @@ impl Steps<'_> {
             // An old deletion order, which a region may still hold, names one of the tombstone's placements.
             placements: if node.row.deleted { Vec::new() } else { node.row.placements.clone() },
             deleted: false,
-            content,
+            content: content.into(),
             custody: (node.row.custody.is_some() || !custody.former.is_empty()).then(|| Arc::new(custody)),
         };
         if node.conflict || self.state.tree.child(&parent, &name) != Some(&id) {

@@ -376,8 +376,8 @@ impl Loading {
             counted
         })?;
         let indexed = index_workspaces(&mut state);
-        let State { tally, reported, budgets, .. } = joined(counting);
-        (state.tally, state.reported, state.budgets) = (tally, reported, budgets);
+        let State { tally, reported, budgets, mounting, .. } = joined(counting);
+        (state.tally, state.reported, state.budgets, state.mounting) = (tally, reported, budgets, mounting);
         indexed?;
         if version < v3::WITH_CONDITIONS {
             state.complete_workspaces();
@@ -393,7 +393,7 @@ fn joined<T>(thread: JoinHandle<T>) -> T {
 
 /// Checks that rows, logical clusters and Workspace objects agree, and builds the indexes that connect them.
 fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
-    let living = state.own.shared_rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
+    let living = state.own.rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
     let living = living.map(|row| row.id).filter(|id| state.counts(&state.group, id));
     let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
     let mut living: Vec<_> = living.collect();
@@ -438,7 +438,7 @@ fn with_documents(mut state: State, saved: Vec<Vec<SavedDocument>>) -> Result<St
         }
         let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
             .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        let mut rows = state.counting(&group, documents.shared_rows());
+        let mut rows = state.counting(&group, documents.rows());
         // In this order the tree's maps fill from one end, which spares most cache misses.
         rows.sort_by(|(_, one), (_, other)| one.id.cmp(&other.id));
         state.tree.put_all(rows);

@@ -1,6 +1,5 @@
 //! An id stays with the group whose row came first.
 
-use bytes::Bytes;
 use hanse_base::id::Epoch;
 use hanse_store::machine::Machine;
 use hanse_store::txn::Operation;
@@ -19,7 +18,7 @@ fn forge(to: &mut Machine, ids: &[&str], epoch: u64) {
             version: 9,
             placements: vec![],
             deleted: true,
-            content: Bytes::new(),
+            content: b"".into(),
             custody: None,
         };
         documents.put(&row).unwrap();

@@ -152,7 +152,7 @@ fn a_hostile_row_spoils_nobody_elses() {
         [&b"\xff\x00"[..], b"[1,2", br#"{"metadata":{"name":7,"labels":[]}}"#].into_iter().enumerate()
     {
         let (id, placements) = (id(&format!("evil{number}")), vec![placement.clone()]);
-        let content = Bytes::copy_from_slice(content);
+        let content = content.into();
         let epoch = hanse_base::id::Epoch(u64::MAX);
         hostile.put(&Row { id, epoch, version: u64::MAX, placements, deleted: false, content, custody: None }).unwrap();
     }
@@ -170,21 +170,20 @@ fn a_hostile_row_spoils_nobody_elses() {
 #[test]
 fn the_content_of_a_row_is_held_once_and_keeps_no_older_generation() {
     let mut eu = machine("eu");
-    let is_shared = |machine: &Machine, workspace: &str| {
-        let content = machine.state().tree().get(&id(workspace)).unwrap().row.content.as_ptr();
-        let changes = machine.state().changes().changes_after(&Default::default(), usize::MAX, usize::MAX).changes;
-        changes.iter().any(|change| change.bytes.as_ptr_range().contains(&content))
-    };
-    done(&mut eu, txn(vec![create("quiet", "root", "quiet"), create("busy", "root", "busy")]));
-    assert!(is_shared(&eu, "quiet"));
+    let content = |machine: &Machine, name: &str| machine.state().tree().get(&id(name)).unwrap().row.content.clone();
+    // Two rows have one buffer only if both point into the change that has written them.
+    let is_shared = |machine: &Machine| std::ptr::eq(content(machine, "a").buffer(), content(machine, "b").buffer());
+    done(&mut eu, txn(vec![create("a", "root", "a"), create("b", "root", "b"), create("busy", "root", "busy")]));
+    assert!(is_shared(&eu));
+    let first = content(&eu, "a");
     for version in 1..20 {
         done(&mut eu, txn(vec![update("busy", version, &format!("{version:8000}"), false)]));
     }
     assert_ne!(eu.state().cursor(&group("eu")).get(0).unwrap().0, 0, "the document was restarted");
-    assert!(is_shared(&eu, "quiet") && is_shared(&eu, "busy"));
+    assert!(is_shared(&eu) && !std::ptr::eq(first.buffer(), content(&eu, "a").buffer()));
     let bytes = snapshot(&eu);
     eu.restore(&mut bytes.as_slice()).unwrap();
-    assert!(is_shared(&eu, "quiet") && is_shared(&eu, "busy"));
+    assert!(is_shared(&eu));
 }
 
 #[test]

@@ -3,6 +3,7 @@ use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use proptest::prelude::{any, proptest};
 use proptest::sample::Index;
+use sha2::{Digest, Sha256};
 
 use super::{CHANGE_BYTES_MAX, Document, DocumentError, DocumentId};
 use crate::row::{Placement, Row};
@@ -240,3 +241,24 @@ proptest! {
 
 const GOLDEN: &str = "856f4a83ac96cf770168000b65750000000002000000000101000000061505340142025603573c70027e0161016202020102e7030101\
     610101010102657504726f6f74046e616d65010007636363636363630101620101010102657504726f6f74046e616d65010007636363636363630200";
+
+#[test]
+fn similar_rows_are_held_in_a_third_of_their_bytes_and_large_ones_as_they_are() {
+    let mut document = Document::create(id());
+    // Random bytes, so that a row resembles only other rows, and not itself.
+    let text: Vec<u8> = (0..160_u8).flat_map(|number| Sha256::digest([number])).collect();
+    let mut write = |name: &str, content: &[u8]| {
+        document.put(&Row { content: content.into(), ..row(name, 1) }).unwrap();
+        let change = document.commit().remove(0);
+        let held = document.get(&ClusterId::new(name).unwrap()).unwrap().content;
+        assert_eq!(held.unpack(), content);
+        (held.buffer().len(), change.len())
+    };
+    write("tombstone", b"");
+    for number in 0..200 {
+        let (held, plain) = write(&format!("w{number}"), &text[..480]);
+        assert!(3 * held < plain, "row {number} takes {held} of {plain} bytes");
+    }
+    let (held, plain) = write("large", &text);
+    assert_eq!(held, plain);
+}

@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 
@@ -18,7 +17,7 @@ fn cluster(text: &str) -> ClusterId {
 }
 
 fn row(id: &str, version: u64) -> Row {
-    let content = Bytes::from(vec![b'c'; 3_000]);
+    let content = [b'c'; 3_000].into();
     Row { id: cluster(id), epoch: Epoch(1), version, placements: vec![], deleted: false, content, custody: None }
 }
 
@@ -186,7 +185,7 @@ fn a_long_history_is_shed_and_peers_with_old_cursors_follow() {
 fn a_generation_replaces_the_one_before_only_when_it_is_whole() {
     let mut owner = Documents::new(group(), 3_000);
     for index in 0..2_500 {
-        owner.put(&Row { content: Bytes::new(), ..row(&format!("w{index}"), 1) }).unwrap();
+        owner.put(&Row { content: b"".into(), ..row(&format!("w{index}"), 1) }).unwrap();
     }
     let mut copy = Documents::new(group(), 3_000);
     let mut rows = BTreeMap::new();

@@ -1,7 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
 use proptest::sample::{Index, select};
@@ -30,15 +29,7 @@ fn placed(lamport: u64, parent: &str, name: &str) -> Placement {
 }
 
 fn row(id: &str, placements: Vec<Placement>) -> Row {
-    Row {
-        id: cluster(id),
-        epoch: Epoch(0),
-        version: 0,
-        placements,
-        deleted: false,
-        content: Bytes::new(),
-        custody: None,
-    }
+    Row { id: cluster(id), epoch: Epoch(0), version: 0, placements, deleted: false, content: b"".into(), custody: None }
 }
 
 /// The observable state of one node.

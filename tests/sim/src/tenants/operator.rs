@@ -89,7 +89,7 @@ impl Actor {
             version: 9,
             placements,
             deleted: true,
-            content,
+            content: content.into(),
             custody: None,
         };
         documents.put(&row).ok()?;

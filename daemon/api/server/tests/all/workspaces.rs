@@ -36,7 +36,7 @@ async fn a_workspace_is_ready_in_the_answer() {
         let expected = json!({"type": format!("Workspace{name}"), "status": "True", "lastTransitionTime": since});
         assert_eq!(*condition, expected);
     }
-    let stored = region.home.read_local().tree().get(&ClusterId::new(id).unwrap()).unwrap().row.content.clone();
+    let stored = region.home.read_local().tree().get(&ClusterId::new(id).unwrap()).unwrap().row.content.unpack();
     assert!(!String::from_utf8_lossy(&stored).contains("conditions"), "rows do not hold what all would say");
     assert_eq!(
         (&metadata["labels"]["region"], &metadata["labels"]["tenancy.kcp.io/phase"]),
