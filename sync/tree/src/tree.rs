@@ -92,12 +92,25 @@ impl Tree {
 
     /// Inserts or replaces many rows. Cheaper than one call for each.
     pub fn put_all(&mut self, rows: impl IntoIterator<Item = (GroupId, Row)>) -> Changed {
+        let work = self.stage_all(rows);
+        self.settle(work)
+    }
+
+    /// As [`Self::put_all`], for a caller that need not know the affected nodes.
+    pub fn load(&mut self, mut rows: Vec<(GroupId, Row)>) {
+        // In this order the maps fill from one end, which spares most cache misses.
+        rows.sort_by(|(_, one), (_, other)| one.id.cmp(&other.id));
+        let mut work = self.stage_all(rows);
+        self.derive(&mut work);
+    }
+
+    fn stage_all(&mut self, rows: impl IntoIterator<Item = (GroupId, Row)>) -> Work {
         let mut work = Work::default();
         for (group, row) in rows {
             let id = row.id.clone();
             self.stage(&group, &id, Some(row), &mut work);
         }
-        self.settle(work)
+        work
     }
 
     /// Saves memory: makes the rows share their content with these, which point into the changes that have just

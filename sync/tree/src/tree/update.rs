@@ -117,15 +117,9 @@ impl Tree {
         Some(Effect { counts: Some(*last), idle: before.map_or(0, |before| before.effect.idle) })
     }
 
-    /// Updates everything that depends on other nodes, and returns the affected nodes.
+    /// Calls [`Self::derive`], and returns the affected nodes.
     pub(super) fn settle(&mut self, mut work: Work) -> Changed {
-        if work.replay {
-            self.replay(&mut work);
-        }
-        if work.lamport {
-            self.lamport = self.highest_lamport();
-        }
-        self.rebid(&mut work);
+        self.derive(&mut work);
         let mut changed = Changed::default();
         for (id, before) in &work.before {
             let after = self.nodes.get(id).cloned();
@@ -141,6 +135,17 @@ impl Tree {
         let Changed { nodes, paths } = &mut changed;
         paths.retain(|id| !nodes.contains(id) && self.is_live(id));
         changed
+    }
+
+    /// Updates everything that depends on other nodes.
+    pub(super) fn derive(&mut self, work: &mut Work) {
+        if work.replay {
+            self.replay(work);
+        }
+        if work.lamport {
+            self.lamport = self.highest_lamport();
+        }
+        self.rebid(work);
     }
 
     /// Adds all nodes below one, but not below those that are found already.
@@ -201,6 +206,8 @@ impl Tree {
             self.tombstones.extend(after.as_deref().and_then(Entry::tombstone));
             bidders.extend(after);
         }
+        // In the order of the bids, neighbouring searches share their cache lines.
+        bidders.sort_by_cached_key(|entry| entry.claim().map(|claim| (claim.parent.clone(), claim.name.clone())));
         for entry in bidders {
             let id = &entry.node.row.id;
             let mut after = Entry::clone(&entry);
