@@ -54,7 +54,7 @@ impl Content {
     /// Counts objects that come in key order. Equal to [`Content::add`] for each, and several times faster.
     pub(crate) fn of<'a>(objects: impl Iterator<Item = (&'a Key, &'a Arc<Object>)>) -> Self {
         let mut totals: Vec<Count> = Vec::new();
-        // Each run of objects with one resource in one place. An inline id spares the sort a cache miss for each step.
+        // Each run of objects with one resource in one place. Inline names spare the sort a cache miss for each step.
         let (mut clusters, mut namespaces) = (Vec::new(), Vec::new());
         for (key, object) in objects {
             let [resource, cluster, namespace] = counted(key);
@@ -63,9 +63,9 @@ impl Content {
             let one = Count { resource, number: 1, bytes: object.size() as u64, changed: object.revision() };
             if namespace != WHOLE {
                 let one = Count { bytes: 0, changed: Revision::default(), ..one.clone() };
-                extend(&mut namespaces, (SmolStr::from(cluster), namespace), one);
+                extend(&mut namespaces, place(cluster, namespace), one);
             }
-            extend(&mut clusters, (SmolStr::from(cluster), WHOLE), one.clone());
+            extend(&mut clusters, place(cluster, WHOLE), one.clone());
             match totals.last_mut().filter(|last| last.resource == one.resource) {
                 Some(last) => last.add(&one),
                 None => totals.push(one),
@@ -73,10 +73,9 @@ impl Content {
         }
         clusters.append(&mut namespaces);
         clusters.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let places = clusters.chunk_by(|one, next| one.0 == next.0).map(|runs| {
-            let (cluster, namespace) = &runs[0].0;
-            (place(cluster, namespace), Counts::of(runs.iter().map(|(_, count)| count.clone())))
-        });
+        let places = clusters
+            .chunk_by(|one, next| one.0 == next.0)
+            .map(|runs| (runs[0].0.clone(), Counts::of(runs.iter().map(|(_, count)| count.clone()))));
         Self {
             totals: totals.iter().map(|count| (Arc::clone(&count.resource), count.number)).collect(),
             places: places.collect(),
@@ -324,7 +323,7 @@ fn counted(key: &Key) -> [&str; 3] {
 }
 
 /// Adds a count to the last run if it continues that, or else begins a new run.
-fn extend<P: PartialEq>(runs: &mut Vec<(P, Count)>, place: P, count: Count) {
+fn extend(runs: &mut Vec<(ContentScope, Count)>, place: ContentScope, count: Count) {
     match runs.last_mut().filter(|(last, run)| *last == place && run.resource == count.resource) {
         Some((_, run)) => run.add(&count),
         None => runs.push((place, count)),

@@ -391,8 +391,8 @@ fn joined<T>(thread: JoinHandle<T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Checks that rows, logical clusters and Workspace objects agree, and builds the indexes that connect them.
-fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
+/// Checks that the group's rows and its logical clusters agree.
+fn check_homes(state: &State) -> Result<(), SnapshotError> {
     let living = state.own.rows().filter(|row| !row.deleted && row.heir().is_none() && row.id.as_str() != ROOT);
     let living = living.map(|row| row.id).filter(|id| state.counts(&state.group, id));
     let homes = state.clusters.keys().filter(|id| id.as_str() != ROOT);
@@ -404,17 +404,23 @@ fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
     if !living.iter().eq(homes) || state.clusters.keys().any(|id| id.as_str() == ROOT && has_left(id)) {
         return Err(SnapshotError::Damaged("the logical clusters are not those of the group's rows"));
     }
-    for (id, node) in state.tree.iter() {
-        let Some(place) = state.place(node) else { continue };
-        let Some((key, _)) = state.objects.get_key_value(&place) else {
-            return Err(SnapshotError::Damaged("a workspace of the tree has no object"));
-        };
-        state.shown.insert(id.clone(), key.clone());
+    Ok(())
+}
+
+/// Checks that the tree and the Workspace objects agree, and builds the indexes that connect them.
+fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
+    // The objects have the order of the tree's names, so neighbouring searches share their cache lines.
+    let all = Scope::all(WORKSPACES);
+    let shown = state.list(&all, None).map(|(key, _)| {
+        let id = state.tree.child(&key.cluster(), key.name()).filter(|_| key.namespace().is_empty());
+        Ok((id.ok_or(SnapshotError::Damaged("a Workspace object has no workspace in the tree"))?.clone(), key.clone()))
+    });
+    let mut shown = shown.collect::<Result<Vec<_>, SnapshotError>>()?;
+    if shown.len() != state.tree.iter().filter(|(_, node)| node.parent.is_some() && !node.row.deleted).count() {
+        return Err(SnapshotError::Damaged("a workspace of the tree has no object"));
     }
-    let workspaces = Scope { resource: WORKSPACES.into(), cluster: None, namespace: None };
-    if state.count(&workspaces) != state.shown.len() as u64 {
-        return Err(SnapshotError::Damaged("a Workspace object has no workspace in the tree"));
-    }
+    shown.sort_unstable();
+    state.shown = shown.into_iter().collect();
     let orders = state.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(state.order_in_row(id)?))));
     state.orders = orders.collect();
     state.moved = state.find_moved();
@@ -438,16 +444,14 @@ fn with_documents(mut state: State, saved: Vec<Vec<SavedDocument>>) -> Result<St
         }
         let documents = Documents::load(group.clone(), ROWS_PER_DOCUMENT_MAX, saved)
             .map_err(|error| SnapshotError::Document { document: group.to_string(), error })?;
-        let mut rows = state.counting(&group, documents.rows());
-        // In this order the tree's maps fill from one end, which spares most cache misses.
-        rows.sort_by(|(_, one), (_, other)| one.id.cmp(&other.id));
-        state.tree.put_all(rows);
+        state.tree.load(state.counting(&group, documents.rows()));
         if group == state.group {
             state.own = documents;
         } else {
             state.others.insert(group, documents);
         }
     }
+    check_homes(&state)?;
     Ok(state)
 }
 
