@@ -65,17 +65,14 @@ impl Content {
                 let one = Count { bytes: 0, changed: Revision::default(), ..one.clone() };
                 extend(&mut namespaces, place(cluster, namespace), one);
             }
-            extend(&mut clusters, place(cluster, WHOLE), one.clone());
+            extend(&mut clusters, SmolStr::from(cluster), one.clone());
             match totals.last_mut().filter(|last| last.resource == one.resource) {
                 Some(last) => last.add(&one),
                 None => totals.push(one),
             }
         }
-        clusters.append(&mut namespaces);
-        clusters.sort_by(|(one, _), (other, _)| one.cmp(other));
-        let places = clusters
-            .chunk_by(|one, next| one.0 == next.0)
-            .map(|runs| (runs[0].0.clone(), Counts::of(runs.iter().map(|(_, count)| count.clone()))));
+        let places =
+            merged(clusters).map(|(cluster, counts)| ((cluster, WHOLE.into()), counts)).chain(merged(namespaces));
         Self {
             totals: totals.iter().map(|count| (Arc::clone(&count.resource), count.number)).collect(),
             places: places.collect(),
@@ -323,11 +320,23 @@ fn counted(key: &Key) -> [&str; 3] {
 }
 
 /// Adds a count to the last run if it continues that, or else begins a new run.
-fn extend(runs: &mut Vec<(ContentScope, Count)>, place: ContentScope, count: Count) {
+fn extend<P: PartialEq>(runs: &mut Vec<(P, Count)>, place: P, count: Count) {
     match runs.last_mut().filter(|(last, run)| *last == place && run.resource == count.resource) {
         Some((_, run)) => run.add(&count),
         None => runs.push((place, count)),
     }
+}
+
+/// The counts of each place, from runs whose resources are in order.
+fn merged<P: Ord>(mut runs: Vec<(P, Count)>) -> impl Iterator<Item = (P, Counts)> {
+    runs.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let mut runs = runs.into_iter().peekable();
+    std::iter::from_fn(move || {
+        let (place, first) = runs.next()?;
+        let rest = std::iter::from_fn(|| runs.next_if(|(next, _)| *next == place).map(|(_, count)| count));
+        let counts = Counts::of(std::iter::once(first).chain(rest));
+        Some((place, counts))
+    })
 }
 
 fn place(cluster: &str, namespace: &str) -> ContentScope {

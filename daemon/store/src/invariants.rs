@@ -45,10 +45,11 @@ impl State {
         self.check_staged();
         let mut counted = self.clone();
         counted.count_budgets();
+        counted.index_rows();
         assert_eq!(counted.tally, self.tally, "the use of each subtree is counted");
         assert_eq!((&counted.reported, &counted.budgets), (&self.reported, &self.budgets), "the budgets are known");
         assert_eq!(counted.mounting, self.mounting, "the mounts are known");
-        assert_eq!(self.find_moved(), self.moved, "the moved workspaces are known");
+        assert_eq!(counted.moved, self.moved, "the moved workspaces are known");
     }
 
     fn check_workspaces(&self) {

@@ -40,7 +40,6 @@ impl State {
         let mut concerned = Vec::new();
         for (took_children, id) in before {
             self.index_row(&id);
-            self.index_move(&id);
             self.tally.unsettle(id.clone());
             concerned.append(&mut self.index_order(&id));
             if self.takes_children(&id) != took_children || !self.shown.contains_key(&id) {
@@ -51,16 +50,23 @@ impl State {
         concerned.iter().for_each(|id| self.judge(id));
     }
 
-    /// Updates `budgets` and `mounting` from a workspace's row, so that no request has to unpack it.
-    pub(crate) fn index_row(&mut self, id: &ClusterId) {
+    /// Updates `budgets`, `moved` and `mounting` from a workspace's row, so that no request has to unpack it.
+    fn index_row(&mut self, id: &ClusterId) {
         static MOUNT: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""mount""#));
         let content = self.tree.get(id).map(|node| node.row.content.unpack()).unwrap_or_default();
         self.index_budget(id, &content);
+        self.index_move(id);
         if MOUNT.find(&content).is_some() {
             self.mounting.insert(id.clone());
         } else if self.mounting.contains(id) {
             self.mounting.remove(id);
         }
+    }
+
+    /// Builds the indexes of [`State::index_row`] anew.
+    pub(crate) fn index_rows(&mut self) {
+        (self.budgets, self.moved, self.mounting) = Default::default();
+        self.tree.clone().iter().for_each(|(id, _)| self.index_row(id));
     }
 
     /// Whether a workspace may have `spec.mount`. Few others do.

@@ -10,7 +10,6 @@
 
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
 use hanse_tree::row::Custody;
-use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
 use crate::format;
@@ -114,11 +113,6 @@ impl State {
     /// The workspaces that have had another home, deleted ones included, in order.
     pub fn moved(&self) -> impl Iterator<Item = &ClusterId> {
         self.moved.iter()
-    }
-
-    /// Derives `moved` from all rows.
-    pub(crate) fn find_moved(&self) -> OrdSet<ClusterId> {
-        self.tree.iter().filter(|(_, node)| node.row.epoch > Epoch(1)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Updates `moved` from a workspace's row.

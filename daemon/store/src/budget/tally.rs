@@ -246,16 +246,15 @@ impl State {
         self.content.bytes_of(id, &OF_PROVIDERS)
     }
 
-    /// Builds the indexes of budgets and rows anew, for a state that was loaded.
+    /// Builds the tally and the reports anew, for a state that was loaded.
     pub(crate) fn count_budgets(&mut self) {
-        (self.tally, self.reported, self.budgets, self.mounting) = Default::default();
-        let (objects, tree) = (self.objects.clone(), self.tree.clone());
+        (self.tally, self.reported) = Default::default();
+        let objects = self.objects.clone();
         for scope in [Scope::all(BOUND_DEFINITIONS), Scope::all(report::COPIES)] {
             for (key, object) in objects.range::<_, Key>(scope.range()) {
                 self.tally_object(key, None, Some(object));
             }
         }
-        tree.iter().for_each(|(id, _)| self.index_row(id));
         let with_objects = self.content.clusters().filter(|id| !id.starts_with(SYSTEM_PREFIX));
         self.tally.unsettled.extend(with_objects.filter_map(|id| ClusterId::new(id).ok()));
         self.settle_tally();

@@ -1,6 +1,5 @@
 //! Rebuilds a state from the records of a snapshot.
 
-use std::collections::BTreeSet;
 use std::io::Read;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
@@ -80,7 +79,6 @@ pub(super) fn load(
         staged_left: 0,
         changes: 0,
         last_changes: None,
-        guests: BTreeSet::new(),
         skeletons: Vec::new(),
         filled: None,
     };
@@ -105,8 +103,6 @@ struct Loading {
     /// The number of `Changes` records read so far; `last_changes` is the logical cluster of the last one.
     changes: u64,
     last_changes: Option<ClusterId>,
-    /// The logical clusters that have objects and are not at home here.
-    guests: BTreeSet<ClusterId>,
     /// The skeletons so far; `filled` is that of the next object.
     skeletons: Vec<Arc<Chunk>>,
     filled: Option<Arc<Chunk>>,
@@ -314,9 +310,6 @@ impl Loading {
         if revision > state.revision().0 {
             return Err(SnapshotError::Damaged("an object is newer than the state"));
         }
-        if key.resource() != WORKSPACES && !state.is_home(key.cluster_str()) {
-            self.guests.insert(key.cluster());
-        }
         let body = match self.filled.take() {
             Some(shared) if skeleton::fits(shared.bytes(), bytes.0) => Body::Filled(shared, bytes.0.into()),
             Some(_) => return Err(SnapshotError::Damaged("an object does not fit its skeleton")),
@@ -366,18 +359,16 @@ impl Loading {
         if let Some(tree) = self.tree {
             let loaded = joined(tree)?;
             (state.tree, state.own, state.others) = (loaded.tree, loaded.own, loaded.others);
-        }
-        if self.guests.iter().any(|id| state.transit(id).is_none()) {
-            return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
+            (state.budgets, state.mounting, state.moved) = (loaded.budgets, loaded.mounting, loaded.moved);
         }
         let mut counted = state.clone();
         let counting = thread::Builder::new().name("load-tally".into()).spawn(move || {
             counted.count_budgets();
             counted
         })?;
-        let indexed = index_workspaces(&mut state);
-        let State { tally, reported, budgets, mounting, .. } = joined(counting);
-        (state.tally, state.reported, state.budgets, state.mounting) = (tally, reported, budgets, mounting);
+        let indexed = check_guests(&state).and_then(|()| index_workspaces(&mut state));
+        let State { tally, reported, .. } = joined(counting);
+        (state.tally, state.reported) = (tally, reported);
         indexed?;
         if version < v3::WITH_CONDITIONS {
             state.complete_workspaces();
@@ -407,6 +398,17 @@ fn check_homes(state: &State) -> Result<(), SnapshotError> {
     Ok(())
 }
 
+/// Checks that a logical cluster that is not at home here is in transit, or has only Workspace objects.
+fn check_guests(state: &State) -> Result<(), SnapshotError> {
+    for id in state.content.clusters().filter(|id| !state.is_home(id)) {
+        let id = cluster_id(id)?;
+        if state.content.cluster_resources(&id).any(|resource| resource != WORKSPACES) && state.transit(&id).is_none() {
+            return Err(SnapshotError::Damaged("an object's logical cluster is not at home here"));
+        }
+    }
+    Ok(())
+}
+
 /// Checks that the tree and the Workspace objects agree, and builds the indexes that connect them.
 fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
     // The objects have the order of the tree's names, so neighbouring searches share their cache lines.
@@ -423,7 +425,6 @@ fn index_workspaces(state: &mut State) -> Result<(), SnapshotError> {
     state.shown = shown.into_iter().collect();
     let orders = state.tree.iter().filter_map(|(id, _)| Some((id.clone(), Arc::new(state.order_in_row(id)?))));
     state.orders = orders.collect();
-    state.moved = state.find_moved();
     for id in state.clusters.keys().cloned().collect::<Vec<_>>() {
         state.judge(&id);
     }
@@ -452,6 +453,7 @@ fn with_documents(mut state: State, saved: Vec<Vec<SavedDocument>>) -> Result<St
         }
     }
     check_homes(&state)?;
+    state.index_rows();
     Ok(state)
 }
 
