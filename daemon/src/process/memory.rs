@@ -47,7 +47,7 @@ pub(crate) struct Reading {
 impl Reading {
     /// The reading that follows this one, when the daemon uses `used` bytes and could have `capacity`.
     fn next(self, used: u64, estimate: u64, capacity: u64) -> Self {
-        let gaps = self.gaps.next(estimate, used);
+        let gaps = self.gaps.next(estimate, used, capacity / 100);
         let kept = gaps.used_min.saturating_sub(capacity / 100 * FILLED_PERCENT_MIN);
         let filled = used.saturating_sub(gaps.bytes.min(kept).min(capacity / 100 * GAPS_PERCENT_MAX));
         let reaches = |bytes: u64, level: MemoryLevel, percent: u64| {
@@ -198,6 +198,15 @@ mod tests {
         for (used, estimate, level) in
             [(420, 900, Low), (440, 800, Low), (460, 0, Ample), (500, 40, Ample), (540, 80, Low), (540, 79, Low)]
         {
+            reading = reading.next(used, estimate, 1000);
+            assert_eq!(reading.level, level, "{used} used, {estimate} estimated");
+        }
+    }
+
+    #[test]
+    fn a_deletion_ends_a_shortage_that_stayed_below_an_earlier_peak() {
+        let mut reading = Reading::default();
+        for (used, estimate, level) in [(420, 800, Low), (200, 0, Ample), (420, 300, Low), (380, 1, Ample)] {
             reading = reading.next(used, estimate, 1000);
             assert_eq!(reading.level, level, "{used} used, {estimate} estimated");
         }
