@@ -633,8 +633,7 @@ async fn one_voter_grows_to_three_and_shrinks_again_whoever_leads() {
     only.add_learners(BTreeSet::from([ALL[1], ALL[2]])).await.unwrap();
     for daemon in &ALL[1..] {
         until("the learner's log", || {
-            let follower = &only.status().followers[daemon];
-            follower.lag == 0 && follower.heard.is_some()
+            only.status().followers.get(daemon).is_some_and(|follower| follower.lag == 0 && follower.heard.is_some())
         })
         .await;
     }
@@ -672,8 +671,7 @@ async fn who_was_away_gives_its_vote_to_a_newcomer_that_it_does_not_know() {
     let group = trio.group(dies).clone();
     group.add_learners(BTreeSet::from([newcomer])).await.unwrap();
     until("the newcomer's log", || {
-        let follower = &group.status().followers[&newcomer];
-        follower.lag == 0 && follower.heard.is_some()
+        group.status().followers.get(&newcomer).is_some_and(|follower| follower.lag == 0 && follower.heard.is_some())
     })
     .await;
     group.set_voters(BTreeSet::from([dies, away, removed, newcomer])).await.unwrap();
