@@ -48,6 +48,24 @@ pub(crate) enum ClientError {
         /// The operating system's error.
         source: io::Error,
     },
+    /// The Kubernetes API has not responded, and the request has changed nothing.
+    #[error("no response from {server}: {why}: check that it runs, and that the kubeconfig is its own")]
+    NoResponse {
+        /// The server's URL.
+        server: String,
+        /// The connection's error.
+        why: String,
+    },
+    /// Outcome unknown: a write may have reached the Kubernetes API, which has not responded.
+    #[error(
+        "no response from {server}: {why}: the change may have been made, or not: look before you type the command again"
+    )]
+    WriteUnknown {
+        /// The server's URL.
+        server: String,
+        /// The connection's error.
+        why: String,
+    },
     /// The Kubernetes API refuses the request.
     #[error("{message}")]
     Status {

@@ -26,6 +26,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
     let ask = |what: &str| client.ask(&json!({"request": what})).map(|answer| answer[what].clone());
     let (list, field): (Value, _) = match words[..] {
         _ if word.starts_with('-') => return Ok(String::new()),
+        ["ws", .., "--via"] => (json!(Kube::default().context()?.regions()), "name"),
         [.., "--region" | "--regions"] | ["region", "remove" | "drain"] | ["region", "drain", _, "--to"] => {
             (ask("regions")?, "region")
         }

@@ -5,6 +5,7 @@ mod connection;
 mod credentials;
 pub(crate) mod discovery;
 mod exchange;
+mod failover;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,6 +15,7 @@ use kube_client::Client;
 use serde_json::Value;
 
 use crate::client::ClientError;
+use crate::kubeconfig::regions::Region;
 use crate::kubeconfig::{Context, Kubeconfig};
 use credentials::Credentials;
 pub(crate) use exchange::download;
@@ -29,6 +31,9 @@ pub(crate) struct Kube {
     /// The context that gives the region, the user and the current workspace [default: the current one]
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
+    /// The region that gets all requests, whether it answers or not.
+    #[arg(skip)]
+    via: Option<Region>,
     #[arg(skip)]
     session: Arc<Mutex<Session>>,
 }
@@ -38,6 +43,8 @@ pub(crate) struct Kube {
 #[derive(Default)]
 struct Session {
     context: Option<Context>,
+    /// The context at the region that answers.
+    reached: Option<Context>,
     credentials: Option<Credentials>,
     /// By the server's URL.
     clients: Vec<(String, Client)>,
@@ -64,14 +71,48 @@ impl Kube {
         Ok(session.context.insert(self.kubeconfig()?.context(self.context.as_deref())?).clone())
     }
 
+    /// The selected context at the region that gets the requests: its own, unless only another one answers.
+    pub(crate) fn reached(&self) -> Result<Context, ClientError> {
+        let own = self.context()?;
+        match &self.via {
+            Some(region) => own.at(region),
+            None => Ok(self.session().reached.get_or_insert_with(|| failover::choose(&own)).clone()),
+        }
+    }
+
+    /// A client that sends all requests to this region.
+    pub(crate) fn via(&self, name: &str) -> Result<Self, ClientError> {
+        let mut regions = self.context()?.regions();
+        if regions.iter().all(|region| region.name != name) {
+            regions = self.regions()?;
+        }
+        let Some(region) = regions.iter().find(|region| region.name == name) else {
+            let names: Vec<&str> = regions.iter().map(|region| &*region.name).collect();
+            return Err(ClientError::Refused(format!("there is no region {name}: take one of {}", names.join(", "))));
+        };
+        Ok(Self { via: Some(region.clone()), ..self.clone() })
+    }
+
+    /// Asks for the federation's regions. The path is outside all workspaces, so no mounted cluster can respond.
+    pub(crate) fn regions(&self) -> Result<Vec<Region>, ClientError> {
+        let old = || ClientError::Refused("the server does not list its regions: upgrade it to Hanse 0.3".to_owned());
+        Ok(Region::all(&unless("NotFound", self.get("/access/regions"))?.ok_or_else(old)?["items"]))
+    }
+
     /// GET.
     pub(crate) fn get(&self, path: &str) -> Result<Value, ClientError> {
         self.send(Method::GET, path, &Value::Null)
     }
 
+    /// GET of another media type than plain JSON.
+    pub(crate) fn get_as(&self, accept: &str, path: &str) -> Result<Value, ClientError> {
+        self.send_as(accept, &Method::GET, path, &Value::Null)
+    }
+
     /// GET from another region's server, with the context's CA bundle and credentials.
     pub(crate) fn get_at(&self, server: &str, path: &str) -> Result<Value, ClientError> {
-        self.request(&exchange::Request { server, method: Method::GET, path, accept: JSON, body: &Value::Null })
+        let request = exchange::Request { server, method: Method::GET, path, accept: JSON, body: &Value::Null };
+        self.request(&self.context()?, &request)
     }
 
     /// POST.
@@ -99,11 +140,30 @@ impl Kube {
     }
 
     fn send(&self, method: Method, path: &str, body: &Value) -> Result<Value, ClientError> {
-        self.request(&exchange::Request { server: self.context()?.server().0, method, path, accept: JSON, body })
+        self.send_as(JSON, &method, path, body)
     }
 
-    fn request(&self, request: &exchange::Request<'_>) -> Result<Value, ClientError> {
-        let response = exchange::send(&self.client(request.server)?, request)?;
+    /// Sends a request to the region that answers. If that region has just stopped, and the request cannot have changed
+    /// anything, sends it once to another.
+    fn send_as(&self, accept: &str, method: &Method, path: &str, body: &Value) -> Result<Value, ClientError> {
+        let send = |to: &Context| {
+            let request = exchange::Request { server: to.server().0, method: method.clone(), path, accept, body };
+            self.request(to, &request)
+        };
+        let first = self.reached()?;
+        let response = send(&first);
+        if matches!(response, Err(ClientError::NoResponse { .. } | ClientError::WriteUnknown { .. })) {
+            self.session().reached = None;
+        }
+        if !matches!(response, Err(ClientError::NoResponse { .. })) {
+            return response;
+        }
+        let next = self.reached()?;
+        if next.server() == first.server() { response } else { send(&next) }
+    }
+
+    fn request(&self, context: &Context, request: &exchange::Request<'_>) -> Result<Value, ClientError> {
+        let response = exchange::send(&self.client(context, request.server)?, request)?;
         // Resets the session, so that a long-running command reloads the kubeconfig and gets new credentials.
         if response.status() == StatusCode::UNAUTHORIZED {
             *self.session() = Session::default();
@@ -111,10 +171,9 @@ impl Kube {
         exchange::decode(request, &response)
     }
 
-    fn client(&self, server: &str) -> Result<Client, ClientError> {
-        let context = self.context()?;
+    fn client(&self, context: &Context, server: &str) -> Result<Client, ClientError> {
         let wrong = |why: String| ClientError::Refused(format!("the context {:?} cannot be used: {why}", context.name));
-        let config = connection::config(&context, server).map_err(wrong)?;
+        let config = connection::config(context, server).map_err(wrong)?;
         let mut session = self.session();
         // Like kubectl, sends no credentials without TLS.
         let credentials = match session.credentials.clone().filter(Credentials::is_current) {
@@ -122,7 +181,7 @@ impl Kube {
             Some(credentials) => credentials,
             None => {
                 session.clients.clear();
-                session.credentials.insert(Credentials::of(&context).map_err(wrong)?).clone()
+                session.credentials.insert(Credentials::of(context).map_err(wrong)?).clone()
             }
         };
         if let Some((_, client)) = session.clients.iter().find(|(known, _)| known == server) {

@@ -1,5 +1,7 @@
 //! Finds and merges kubeconfigs by kubectl's rules. They are kept as plain values, so that a write loses no field.
 
+pub(crate) mod regions;
+mod update;
 mod write;
 
 use std::fs::{self, File};
@@ -8,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hanse_schema::value::items;
 use serde_json::{Value, json};
 use serde_saphyr::DuplicateKeyPolicy;
 
@@ -92,12 +95,18 @@ impl Kubeconfig {
 impl Context {
     /// The server without its path, and the workspace that the path names.
     pub(crate) fn server(&self) -> (&str, Option<&str>) {
-        let server = self.cluster["server"].as_str().unwrap_or_default().trim_end_matches('/');
-        match (server.split_once("/services/"), server.split_once("/clusters/")) {
-            (Some((host, _)), _) => (host, None),
-            (None, Some((host, path))) => (host, path.split('/').next()),
-            (None, None) => (server, None),
-        }
+        let (host, place) = split_server(&self.cluster);
+        (host, place.strip_prefix("/clusters/").and_then(|path| path.split('/').next()))
+    }
+
+    /// The path of the server's URL, such as `/clusters/root`.
+    pub(crate) fn place(&self) -> &str {
+        split_server(&self.cluster).1
+    }
+
+    /// Gives the server's URL another path.
+    pub(crate) fn set_place(&mut self, place: &str) {
+        self.cluster["server"] = format!("{}{place}", self.server().0).into();
     }
 
     /// A kubeconfig with this context alone, which works in any directory.
@@ -110,6 +119,23 @@ impl Context {
             "contexts": [{"name": name, "context": {"cluster": name, "user": user_name, "namespace": namespace}}],
         })
     }
+}
+
+/// Splits the URL of a cluster's server before the path that Hanse routes by.
+fn split_server(cluster: &Value) -> (&str, &str) {
+    let server = cluster["server"].as_str().unwrap_or_default().trim_end_matches('/');
+    server.split_at(server.find("/services/").or_else(|| server.find("/clusters/")).unwrap_or(server.len()))
+}
+
+/// The content of a cluster's extension; null if there is none. kubectl and kcp's plugin keep extensions.
+pub(crate) fn extension<'a>(cluster: &'a Value, name: &str) -> &'a Value {
+    let own = items(&cluster["extensions"]).iter().find(|entry| entry["name"] == name);
+    own.map_or(&Value::Null, |entry| &entry["extension"])
+}
+
+/// Sets an extension of a cluster, which must be an object.
+pub(crate) fn set_extension(cluster: &mut Value, name: &str, content: Value) {
+    *write::entry(cluster, "extension", name) = content;
 }
 
 /// The bytes of a field in base64, such as `client-key-data`.

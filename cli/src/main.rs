@@ -23,6 +23,7 @@ mod explain;
 mod grant;
 mod kube;
 mod kubeconfig;
+mod kubeconfig_command;
 mod members;
 mod output;
 mod region;
@@ -189,6 +190,8 @@ enum Command {
     },
     /// Enter, show and create workspaces, as the user of your kubeconfig
     Ws(ws::Ws),
+    /// Keep a context for each region in your kubeconfig
+    Kubeconfig(kubeconfig_command::KubeconfigCommand),
     /// Give a user or a group a role in a workspace, and access to it
     #[command(
         after_help = "Examples:\n  hanse grant alice edit root:acme:shop\n  hanse grant group:support view -n orders"
@@ -284,6 +287,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
+        Command::Kubeconfig(command) => show(&command.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,

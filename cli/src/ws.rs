@@ -1,7 +1,7 @@
-//! `hanse ws`: switches kubectl between workspaces. It uses the same two contexts as kcp's plugin, so the two tools can
-//! be mixed.
+//! `hanse ws`: enters, shows and changes workspaces.
 
 mod budget;
+mod enter;
 pub(crate) mod progress;
 pub(crate) mod relocation;
 
@@ -13,12 +13,10 @@ use serde_json::json;
 
 use crate::client::{ClientError, read};
 use crate::kube::Kube;
-use crate::kubeconfig::Context;
 use crate::table;
 use crate::workspace_path::{WORKSPACES, join, resolve};
+use enter::Enter;
 
-const CURRENT: &str = "workspace.kcp.io/current";
-const PREVIOUS: &str = "workspace.kcp.io/previous";
 /// The number of workspaces that one request asks for.
 const PAGE_ITEMS: usize = 2_000;
 
@@ -30,12 +28,15 @@ const PAGE_ITEMS: usize = 2_000;
   hanse ws -               the one before
   hanse ws '~'             your home workspace
   hanse ws :admin          the regions, for administrators
+  hanse ws --via us        the same workspace, through another region
   hanse ws create shop --region us --enter
   hanse ws create bank --survives region
   hanse ws move shop --region ap --unpin")]
 pub(crate) struct Ws {
     /// The workspace to enter; without one, the current one is shown
     path: Option<String>,
+    #[command(flatten)]
+    enter: Enter,
     #[command(subcommand)]
     verb: Option<Verb>,
     #[command(flatten)]
@@ -61,7 +62,7 @@ enum Verb {
         /// Its type: NAME, or PATH:NAME
         #[arg(long = "type", value_name = "TYPE")]
         of_type: Option<String>,
-        /// Where it lives [default: the region of the context]
+        /// Where it lives [default: the region that you talk to]
         #[arg(long)]
         region: Option<String>,
         /// Choose a region by what the loss of a site does to it
@@ -120,8 +121,11 @@ impl Ws {
     pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
         let kube = &self.kube;
         match &self.verb {
-            None => enter(kube, self.path.as_deref().unwrap_or("."), as_json),
-            Some(Verb::Use { path }) => enter(kube, path, as_json),
+            None => self.enter.run(kube, self.path.as_deref().unwrap_or("."), as_json),
+            Some(Verb::Use { path }) => self.enter.run(kube, path, as_json),
+            Some(_) if self.enter != Enter::default() => {
+                Err(ClientError::Refused("these flags are for entering a workspace: type two commands".to_owned()))
+            }
             Some(Verb::Tree { path }) => tree(kube, path.as_deref(), as_json),
             Some(Verb::Move(relocation)) => relocation.run(kube, as_json),
             Some(Verb::Budget(budget)) => budget.run(kube, as_json),
@@ -139,7 +143,8 @@ impl Ws {
                     workspace["spec"]["location"]["selector"]["matchLabels"][key] = json!(value);
                 }
                 let made = kube.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
-                let entered = if *enters { enter(kube, &format!(":{parent}:{name}"), false)? } else { String::new() };
+                let entered =
+                    if *enters { self.enter.run(kube, &format!(":{parent}:{name}"), false)? } else { String::new() };
                 let [phase, region] = [&made["status"]["phase"], &made["metadata"]["labels"]["region"]]
                     .map(|text| text.as_str().unwrap_or("?"));
                 Ok(if as_json {
@@ -149,45 +154,6 @@ impl Ws {
                 })
             }
         }
-    }
-}
-
-fn enter(kube: &Kube, typed: &str, as_json: bool) -> Result<String, ClientError> {
-    let from = kube.context()?;
-    let to = match typed {
-        "." => return Ok(shown(&from, as_json)),
-        "-" => kube
-            .kubeconfig()?
-            .context(Some(PREVIOUS))
-            .or(Err(ClientError::Refused("no workspace was entered before".to_owned())))?,
-        _ => {
-            let place = if typed == ":admin" {
-                "/services/admin".to_owned()
-            } else {
-                format!("/clusters/{}", resolve(kube, typed)?)
-            };
-            kube.get(&format!("{place}/apis")).map_err(|error| match error {
-                ClientError::Status { reason, .. } if reason == "Forbidden" => ClientError::Refused(format!(
-                    "{} does not exist, or you may not enter it: `hanse ws tree` shows where you may",
-                    place.trim_start_matches("/clusters/")
-                )),
-                error => error,
-            })?;
-            let mut to = from.clone();
-            to.cluster["server"] = format!("{}{place}", from.server().0).into();
-            to
-        }
-    };
-    kube.kubeconfig()?.switch(&[(PREVIOUS, &from), (CURRENT, &to)], CURRENT)?;
-    Ok(shown(&to, as_json))
-}
-
-fn shown(context: &Context, as_json: bool) -> String {
-    let server = context.cluster["server"].as_str().unwrap_or_default();
-    match context.server().1 {
-        path if as_json => format!("{:#}\n", json!({"path": path, "server": server})),
-        Some(path) => format!("the current workspace is {path}\n"),
-        None => format!("the current server is {server}\n"),
     }
 }
 

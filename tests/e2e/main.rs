@@ -25,6 +25,7 @@ mod hostile;
 mod identity;
 mod install;
 mod kubectl;
+mod laptop;
 mod lineage;
 mod load;
 mod lost;

@@ -17,7 +17,7 @@ use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
 use super::connection::block_on;
-use crate::kubeconfig::{Context, decoded};
+use crate::kubeconfig::{Context, decoded, extension};
 use crate::yaml;
 
 /// A token file is read again after this time.
@@ -131,9 +131,9 @@ fn exec_info(exec: &Value, cluster: &Value) -> Value {
         ];
         info["spec"]["cluster"] =
             fields.into_iter().filter_map(|field| Some((field, cluster.get(field)?.clone()))).collect();
-        let mut extensions = cluster["extensions"].as_array().into_iter().flatten();
-        if let Some(own) = extensions.find(|extension| extension["name"] == "client.authentication.k8s.io/exec") {
-            info["spec"]["cluster"]["config"] = own["extension"].clone();
+        let own = extension(cluster, "client.authentication.k8s.io/exec");
+        if !own.is_null() {
+            info["spec"]["cluster"]["config"] = own.clone();
         }
     }
     info

@@ -1,10 +1,7 @@
 //! The resources that a workspace serves, as `kubectl api-resources` lists them.
 
 use hanse_schema::value::{items, text, texts};
-use http::Method;
-use serde_json::Value;
 
-use super::exchange::Request;
 use super::{Kube, escaped};
 use crate::client::ClientError;
 
@@ -21,16 +18,10 @@ pub(crate) struct Resource {
 
 /// Sorted by group, so that the core group is first.
 pub(crate) fn resources(kube: &Kube, workspace: &str) -> Result<Vec<Resource>, ClientError> {
-    let (context, mut found) = (kube.context()?, Vec::new());
+    let mut found = Vec::new();
     for root in ["api", "apis"] {
         let path = format!("/clusters/{workspace}/{root}");
-        let page = kube.request(&Request {
-            server: context.server().0,
-            method: Method::GET,
-            path: &path,
-            accept: AGGREGATED,
-            body: &Value::Null,
-        })?;
+        let page = kube.get_as(AGGREGATED, &path)?;
         for group in items(&page["items"]) {
             let entries = items(&group["versions"]).iter().flat_map(|version| items(&version["resources"]));
             found.extend(entries.map(|entry| Resource {

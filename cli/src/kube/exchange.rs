@@ -7,6 +7,7 @@ use hanse_agent::error::explained;
 use http::header::{ACCEPT, CONTENT_TYPE, LOCATION, RETRY_AFTER, USER_AGENT, WARNING};
 use http::{Method, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
+use hyper_util::client::legacy;
 use kube_client::Client;
 use serde_json::Value;
 
@@ -31,6 +32,18 @@ pub(super) struct Request<'a> {
     pub(super) body: &'a Value,
 }
 
+/// The reason why a request has no response.
+pub(super) struct Silence {
+    pub(super) why: String,
+    may_have_arrived: bool,
+}
+
+impl From<String> for Silence {
+    fn from(why: String) -> Self {
+        Self { why, may_have_arrived: true }
+    }
+}
+
 /// Sends a request, and shows the server's warnings.
 pub(super) fn send(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, ClientError> {
     let retried = async {
@@ -41,14 +54,16 @@ pub(super) fn send(client: &Client, request: &Request<'_>) -> Result<Response<Ve
         }
         once(client, request).await
     };
-    let timed = async {
-        tokio::time::timeout(TIMEOUT, retried).await.unwrap_or_else(|_| Err(format!("timeout after {TIMEOUT:?}")))
-    };
-    let response = block_on(Box::pin(timed)).map_err(|why| {
-        ClientError::Refused(format!(
-            "no response from {}: {why}: check that it runs, and that the kubeconfig is its own",
-            request.server
-        ))
+    let timed = async { Ok(tokio::time::timeout(TIMEOUT, retried).await) };
+    let response = block_on(Box::pin(timed)).map_err(ClientError::Refused)?;
+    let response = response.unwrap_or_else(|_| Err(Silence::from(format!("timeout after {TIMEOUT:?}"))));
+    let response = response.map_err(|Silence { why, may_have_arrived }| {
+        let server = request.server.to_owned();
+        if may_have_arrived && request.method != Method::GET {
+            ClientError::WriteUnknown { server, why }
+        } else {
+            ClientError::NoResponse { server, why }
+        }
     })?;
     for warning in response.headers().get_all(WARNING) {
         let warning = String::from_utf8_lossy(warning.as_bytes());
@@ -105,7 +120,8 @@ pub(crate) fn download(url: &str) -> Result<Vec<u8>, ClientError> {
     Err(wrong(format!("it redirects more than {REDIRECTS_MAX} times")))
 }
 
-async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, String> {
+/// Sends a request without retries and without a timeout.
+pub(super) async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, Silence> {
     let mut builder = http::Request::builder().method(&request.method).uri(request.path).header(ACCEPT, request.accept);
     builder = builder.header(USER_AGENT, concat!("hanse/", env!("CARGO_PKG_VERSION")));
     let mut body = Vec::new();
@@ -114,8 +130,11 @@ async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>
         body = request.body.to_string().into_bytes();
     }
     let response = client.send(builder.body(body.into()).map_err(explained)?).await.map_err(|error| match error {
-        kube_client::Error::Service(error) => explained(&*error),
-        error => explained(error),
+        kube_client::Error::Service(error) => Silence {
+            why: explained(&*error),
+            may_have_arrived: !error.downcast_ref().is_some_and(legacy::Error::is_connect),
+        },
+        error => explained(error).into(),
     })?;
     let (head, body) = response.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| explained(&*error))?;

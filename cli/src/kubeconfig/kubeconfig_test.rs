@@ -5,6 +5,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
 use serde_json::json;
 
+use super::regions::Region;
 use super::{Kubeconfig, read};
 
 const FIRST: &str = r#"
@@ -56,4 +57,31 @@ fn an_error_shows_no_credentials() {
     fs::write(&file, "users: [{name: u, user: {token: hush}\n").unwrap();
     let error = Kubeconfig::load(Some(file.path())).err().unwrap().to_string();
     assert!(error.contains("is no kubeconfig") && !error.contains("hush"), "{error}");
+}
+
+const TWO_FEDERATIONS: &str = r#"
+current-context: mine
+users: [{name: u, user: {token: t}}]
+contexts: [{name: mine, context: {cluster: mine, user: u}}, {name: us, context: {cluster: other, user: u}}]
+clusters:
+- {name: mine, cluster: {server: "https://eu/clusters/root:a", certificate-authority-data: QQ==}}
+- {name: other, cluster: {server: "https://other/clusters/root", certificate-authority-data: QQ==}}
+"#;
+
+#[test]
+fn an_update_follows_a_region_and_leaves_other_federations_alone() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, TWO_FEDERATIONS).unwrap();
+    let load = || Kubeconfig::load(Some(file.path())).unwrap();
+    let update = |us: &str, prefix: &str| {
+        let regions = Region::all(&json!([{"name": "eu", "server": "https://eu"}, {"name": "us", "server": us}]));
+        load().update(&load().context(None).unwrap(), &regions, prefix)
+    };
+    assert!(update("https://us", "").is_err_and(|error| error.to_string().contains("--prefix")));
+    assert_eq!(fs::read_to_string(&file).unwrap(), TWO_FEDERATIONS);
+    assert_eq!(update("https://us", "h-").unwrap(), [true, true]);
+    assert_eq!(update("https://new", "h-").unwrap(), [false, false]);
+    let [moved, other] = ["h-us", "us"].map(|name| load().context(Some(name)).unwrap());
+    assert_eq!(moved.server(), ("https://new", Some("root:a")));
+    assert!(other.server().0 == "https://other" && other.regions().is_empty());
 }

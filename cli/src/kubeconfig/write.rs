@@ -24,21 +24,34 @@ impl Kubeconfig {
         // A credential plugin may have changed the file since it was loaded.
         let mut content = read(path)?;
         for (name, context) in contexts {
-            *entry(&mut content, "cluster", name) = context.cluster.clone();
-            let fields = entry(&mut content, "context", name);
-            fields["cluster"] = (*name).into();
-            fields["user"] = context.user_name.as_str().into();
-            fields["namespace"] = context.namespace.as_str().into();
-            fields.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| *value != ""));
+            insert(&mut content, name, context);
         }
         content["current-context"] = current.into();
-        let text = yaml::written(&content).unwrap_or_else(|| json_text(&format!("{content:#}\n")).into_owned());
-        replace(path, &text).map_err(|source| ClientError::File { path: path.clone(), source })
+        save(path, &content)
     }
 }
 
-/// Returns the fields of a `cluster` or a `context`. Creates the entry if there is none of this name.
-fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
+/// Adds or replaces a context, and a cluster of the same name.
+pub(super) fn insert(content: &mut Value, name: &str, context: &Context) {
+    *entry(content, "cluster", name) = context.cluster.clone();
+    let fields = entry(content, "context", name);
+    fields["cluster"] = name.into();
+    fields["user"] = context.user_name.as_str().into();
+    fields["namespace"] = context.namespace.as_str().into();
+    fields.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| *value != ""));
+}
+
+/// Formats a kubeconfig.
+fn text(content: &Value) -> String {
+    yaml::written(content).unwrap_or_else(|| json_text(&format!("{content:#}\n")).into_owned())
+}
+
+pub(super) fn save(path: &Path, content: &Value) -> Result<(), ClientError> {
+    replace(path, &text(content)).map_err(|source| ClientError::File { path: path.to_owned(), source })
+}
+
+/// Returns the fields of a `cluster`, a `context` or an `extension`. Creates the entry if there is none of this name.
+pub(super) fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
     let list = &mut content[format!("{kind}s")];
     let mut entries = list.as_array().cloned().unwrap_or_default();
     let at = entries.iter().rposition(|entry| entry["name"] == name).unwrap_or_else(|| {

@@ -210,6 +210,8 @@ pub enum RequestKind {
     MyWorkspaces,
     /// `/access/exports`: the exports that the sender may bind or serve.
     MyExports,
+    /// `/access/regions`: the addresses of the federation's regions.
+    Regions,
     /// `/access/who-can`: the subjects to which a logical cluster's bindings grant a permission.
     WhoCan,
     /// `/move`: creates, gets or deletes the move of a logical cluster to another region.
@@ -438,6 +440,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
         ["access", "workspaces"] => RequestKind::MyWorkspaces,
         ["access", "exports"] => RequestKind::MyExports,
+        ["access", "regions"] => RequestKind::Regions,
         ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
         ["budget"] if matches!(target, Target::Cluster(_)) => RequestKind::Budget,

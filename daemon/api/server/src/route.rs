@@ -123,6 +123,7 @@ async fn route_non_resource(
             Box::pin(access_pages::my_workspaces(services, &authenticated.user, &authenticated.request.query)).await
         }
         (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
+        (RequestKind::Regions, _) => Ok(access_pages::regions(services)),
         (RequestKind::Top, RouteTarget::Here(located)) => {
             Box::pin(crate::top::respond(services, &authenticated.request, &located.cluster)).await
         }

@@ -1,5 +1,5 @@
 //! Access queries that Kubernetes has no API for: the workspaces that a user may enter, the exports that a user may
-//! bind, and the subjects that may perform an action.
+//! bind, the subjects that may perform an action, and the regions that serve them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,7 @@ use hanse_api_http::query::Query;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
+use hanse_api_kinds::shard;
 use hanse_api_kinds::workspace_type::region_urls;
 use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::{EXPORTS, scope};
@@ -67,6 +68,18 @@ pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Quer
     page["items"] =
         found.iter().map(|(path, id, group)| json!({"path": path, "cluster": id, "region": group})).collect();
     Ok(json_page(page.to_string().into()))
+}
+
+/// Lists the regions with their addresses, because tenants may not list Shards. A region that is away is listed; one
+/// whose Shard has not arrived yet is not.
+pub(super) fn regions(services: &Services) -> Response {
+    let (state, mut regions) = (services.federation.local().read_local(), services.federation.regions());
+    regions.sort_by(|a, b| a.group.cmp(&b.group));
+    let items = regions.iter().filter_map(|view| {
+        let shard = shard::get(&state, view.group.as_str())?;
+        Some(json!({"name": view.region, "server": shard["spec"]["baseURL"].as_str()?}))
+    });
+    json_page(json!({"items": Vec::from_iter(items)}).to_string().into())
 }
 
 /// The logical clusters that may have an export on which the user has rights.

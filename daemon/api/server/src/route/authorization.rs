@@ -110,6 +110,10 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     if matches!(authenticated.request.kind, RequestKind::MyWorkspaces | RequestKind::MyExports) && desired.is_none() {
         return Ok(Permit::to(RouteTarget::Host));
     }
+    // The response is the same for every user.
+    if authenticated.request.kind == RequestKind::Regions {
+        return Ok(Permit::to(RouteTarget::Host));
+    }
     let Target::Cluster(text) = &authenticated.request.target else {
         return Box::pin(outside_clusters(services, authenticated, desired)).await.map(Permit::to);
     };

@@ -1,0 +1,70 @@
+//! `hanse ws PATH`: points kubectl at a workspace. It uses the same two contexts as kcp's plugin, so the two tools can
+//! be mixed.
+
+use clap::Args;
+use serde_json::json;
+
+use crate::client::ClientError;
+use crate::kube::Kube;
+use crate::kubeconfig::{Context, regions};
+use crate::workspace_path::resolve;
+
+const CURRENT: &str = "workspace.kcp.io/current";
+const PREVIOUS: &str = "workspace.kcp.io/previous";
+
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub(super) struct Enter {
+    /// Talk to this region from now on [default: that of the context, or another if it does not answer]
+    #[arg(long, value_name = "REGION")]
+    via: Option<String>,
+}
+
+impl Enter {
+    pub(super) fn run(&self, kube: &Kube, typed: &str, as_json: bool) -> Result<String, ClientError> {
+        let from = kube.context()?;
+        let refused = |why: &str| ClientError::Refused(why.to_owned());
+        let to = match (typed, &self.via) {
+            (".", None) => return Ok(shown(&from, as_json)),
+            ("-", None) => {
+                kube.kubeconfig()?.context(Some(PREVIOUS)).or(Err(refused("no workspace was entered before")))?
+            }
+            ("-", Some(_)) => return Err(refused("`-` returns to the region of before, too: type --via afterwards")),
+            (_, None) => destination(kube, typed)?,
+            (_, Some(region)) => destination(&kube.via(region)?, typed)?,
+        };
+        kube.kubeconfig()?.switch(&[(PREVIOUS, &from), (CURRENT, &to)], CURRENT)?;
+        Ok(shown(&to, as_json))
+    }
+}
+
+/// The context of a workspace that the user may enter, at the region that has answered.
+fn destination(kube: &Kube, typed: &str) -> Result<Context, ClientError> {
+    let place = match typed {
+        "." => kube.context()?.place().to_owned(),
+        ":admin" => "/services/admin".to_owned(),
+        _ => format!("/clusters/{}", resolve(kube, typed)?),
+    };
+    kube.get(&format!("{place}/apis")).map_err(|error| match error {
+        ClientError::Status { reason, .. } if reason == "Forbidden" => ClientError::Refused(format!(
+            "{} does not exist, or you may not enter it: `hanse ws tree` shows where you may",
+            place.trim_start_matches("/clusters/")
+        )),
+        error => error,
+    })?;
+    let mut to = kube.reached()?;
+    to.set_place(&place);
+    // An older daemon lists no regions, and a user of one workspace may not ask. The known ones stay then.
+    if let Some(Ok(all)) = to.has_authority().then(|| kube.regions()) {
+        regions::note(&mut to.cluster, &all);
+    }
+    Ok(to)
+}
+
+fn shown(context: &Context, as_json: bool) -> String {
+    let server = context.cluster["server"].as_str().unwrap_or_default();
+    match context.server().1 {
+        path if as_json => format!("{:#}\n", json!({"path": path, "server": server})),
+        Some(path) => format!("the current workspace is {path}\n"),
+        None => format!("the current server is {server}\n"),
+    }
+}

@@ -1,0 +1,103 @@
+//! A user with a kubeconfig, `hanse` and kubectl, beside one federation that loses a region at the end.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+
+use anyhow::{Result, ensure};
+use hanse_tests::binary::binary;
+use hanse_tests::federation::Federation;
+use hanse_tests::needs;
+
+use crate::shell::{Shell, Step, fails, works};
+
+/// `config FILE CLUSTER USER` writes a kubeconfig for `eu` by hand, from fields in YAML.
+const FUNCTIONS: &str = r#"
+exec 2>&1
+data=$(dirname "$KUBECONFIG"); ca="certificate-authority: $data/pki/api-ca.crt"; admin="token: $(head -1 "$data/pki/tokens.csv" | cut -d, -f1)"
+config() { printf '%s\n' "current-context: c" "contexts: [{name: c, context: {cluster: c, user: u}}]" \
+  "clusters: [{name: c, cluster: {server: '$SERVER/clusters/root', $2}}]" "users: [{name: u, user: {$3}}]" >"$1"; }
+await() { until "$@" >/dev/null 2>&1; do sleep 0.1; done; }
+export KUBECONFIG=$PWD/admin
+"#;
+
+const REGIONS: &[Step] = &[
+    works(
+        r#"printf '%s\n' ann-token,ann,1 carol-token,oidc:carol@example.com,2 >>"$data/pki/tokens.csv"
+           config admin "$ca" "$admin"; config ann "$ca" "token: ann-token"; config open "insecure-skip-tls-verify: true" "$admin"
+           await sh -c 'hanse kubeconfig update | grep ^us'; hanse ws create acme --region us; hanse grant ann cluster-admin acme"#,
+        &["ann has the role"],
+    ),
+    works(
+        "export KUBECONFIG=ann; await hanse ws tree; hanse kubeconfig update; await kubectl --context us auth whoami; kubectl config get-contexts -o name",
+        &["eu ", "added", "us ", "added", "c\neu\nus\n"],
+    ),
+    works(
+        r#"config learner "$ca" "$admin"; hanse ws acme --kubeconfig learner; hanse ws :root --kubeconfig open"#,
+        &[],
+    ),
+    fails("hanse kubeconfig update --kubeconfig open", &["has no authority"]),
+    fails("hanse ws --via mars", &["take one of eu, us"]),
+];
+
+/// `eu` is dead.
+const WITHOUT_EU: &[Step] = &[
+    works(
+        "export KUBECONFIG=learner; hanse ws create late; hanse ws --via us; kubectl get ws late",
+        &[
+            "region eu does not answer",
+            "`hanse ws --via us`",
+            "root:acme:late is Ready in region us",
+            "is root:acme",
+            "late",
+        ],
+    ),
+    works("export KUBECONFIG=ann; hanse ws :root:acme; kubectl create configmap kept", &["using region us", "created"]),
+    fails("hanse ws --via eu --kubeconfig ann", &["no response from"]),
+    fails("hanse ws tree --kubeconfig open", &["no response from"]),
+    // The kubeconfig lists `us`, whose certificate this authority has not signed.
+    fails(
+        r#"kubectl config set-cluster c --certificate-authority "$data/pki/client-ca.crt"; hanse ws tree"#,
+        &["no response from"],
+    ),
+];
+
+/// Types a line with the kubeconfig `dying`. Its own server is ready, takes one request, and dies without a response.
+fn type_at_a_dying_region(shell: &Shell, federation: &Federation, line: &str) -> Result<String> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let (own, us) = (listener.local_addr()?, federation.access("us-1")?.address);
+    std::thread::spawn(move || -> Result<()> {
+        let take = |listener: &TcpListener| -> Result<_> {
+            let stream = listener.accept()?.0;
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            Ok(stream)
+        };
+        take(&listener)?.write_all(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n")?;
+        let _unanswered = take(&listener)?;
+        drop(listener);
+        Ok(())
+    });
+    let list = format!("{{learnedFrom: 'http://{own}', regions: [{{name: us, server: 'https://{us}'}}]}}");
+    let cluster = format!("$ca, extensions: [{{name: hanse.dev/regions, extension: {list}}}]");
+    shell.type_line(
+        &format!(r#"SERVER=http://{own} config dying "{cluster}" "$admin"; {line} --kubeconfig dying; :"#),
+        false,
+    )
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn one_kubeconfig_serves_a_user_and_outlives_its_region() -> Result<()> {
+    needs::programs(&["kubectl"])?;
+    let mut federation = Federation::up("eu,us", 1)?;
+    let first = format!("PATH='{}':$PATH{FUNCTIONS}", binary("")?.display());
+    let shell = Shell::new(&federation, &[])?.beginning_with(first);
+    shell.run_all(REGIONS)?;
+    let written = type_at_a_dying_region(&shell, &federation, "hanse ws create twice")?;
+    ensure!(written.contains("may have been made") && !written.contains("using region"), "{written}");
+    let read = type_at_a_dying_region(&shell, &federation, "hanse ws tree")?;
+    ensure!(read.contains("using region us") && read.contains("acme") && !read.contains("twice"), "{read}");
+    federation.kill("eu-1")?;
+    shell.run_all(WITHOUT_EU)?;
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    Ok(())
+}
