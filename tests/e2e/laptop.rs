@@ -52,6 +52,7 @@ const WITHOUT_EU: &[Step] = &[
         ],
     ),
     works("export KUBECONFIG=ann; hanse ws :root:acme; kubectl create configmap kept", &["using region us", "created"]),
+    works(r#"hanse ws tree --kubeconfig "$data/kubeconfig""#, &["using region us", "acme"]),
     fails("hanse ws --via eu --kubeconfig ann", &["no response from"]),
     fails("hanse ws tree --kubeconfig open", &["no response from"]),
     // The kubeconfig lists `us`, whose certificate this authority has not signed.

@@ -33,6 +33,10 @@ const LINES: &[(&str, &str)] = &[
         "hansed init --region ap --address localhost:7 --data-dir d; hansed check d/hansed.toml",
         "localhost of region ap at https://localhost:7",
     ),
+    (
+        "kubectl --kubeconfig d/admin/kubeconfig config view -o jsonpath='<{.contexts[*].name} {.users[*].name} {.current-context}>'",
+        "<ap kcp-admin ap>",
+    ),
     ("hansed init --region sa --address localhost:7 --data-dir d", "and stays"),
     (
         "mv d/hansed.toml d/old; hansed init --region sa --address localhost:7 --data-dir d",

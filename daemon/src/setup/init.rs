@@ -116,17 +116,18 @@ fn found(machine: &Machine, region: &RegionName, url: &str) -> Result<Config> {
     }
     make_signing_key(&keys.join("service-account.key"))?;
     let subject = Subject::Client { user: SHARD_ADMIN_USER, group: SHARD_ADMIN_GROUP };
+    clients.load_or_issue(&admin.join("shard-admin.crt"), &admin.join("shard-admin.key"), &subject)?;
     let kubeconfig = Kubeconfig {
         regions: &[(region.to_string(), url.to_owned())],
+        daemons: &[],
         authority_pem: root.certificate_pem(),
         token: &Tokens::load_or_make(&keys.join("tokens.csv"))?.kcp_admin,
-        shard_admin: &clients.load_or_issue(
-            &admin.join("shard-admin.crt"),
-            &admin.join("shard-admin.key"),
-            &subject,
-        )?,
+        shard_admin: None,
     };
-    write_new(&admin.join("kubeconfig"), &kubeconfig.render(), SECRET)?;
+    let path = admin.join("kubeconfig");
+    if !read_file(&path).is_ok_and(|text| kubeconfig.is_served_by(&text)) {
+        write_new(&path, &kubeconfig.render(), SECRET)?;
+    }
     let daemon = 1 + SystemRandom.number() % DAEMON_ID_MAX;
     authority.provide(&machine.state.join("peer.crt"), &keys.join("peer.key"), DaemonId(daemon), CERTIFICATE_LIFE)?;
     let issuer = &format!("https://hanse.{federation}");

@@ -1,7 +1,7 @@
-//! The kubeconfig of a federation that `hansed up` created.
+//! The administrator's kubeconfig.
 //!
-//! It has kcp's contexts (`root`, `base`, `system:admin`, `shard-base`) for the first region, and one context named
-//! after each region. All regions share the same administrator.
+//! It has one context named after each region. That of `hansed up` also has kcp's contexts (`root`, `base`,
+//! `system:admin`, `shard-base`) for the first region. All regions share the same administrator.
 
 use std::fmt::Write;
 
@@ -9,70 +9,85 @@ use crate::keys::pki::{ADMIN_USER, Identity, SHARD_ADMIN_USER, inline};
 
 /// The inputs of a kubeconfig.
 pub(crate) struct Kubeconfig<'a> {
-    /// Regions in the order of the command line, each with its external URL, and then single daemons that get a context
-    /// too. The first has kcp's contexts.
+    /// Regions in the order of the command line, each with its external URL.
     pub(crate) regions: &'a [(String, String)],
+    /// Single daemons that get a context too. `hanse` turns from these to no other server.
+    pub(crate) daemons: &'a [(String, String)],
     /// Authority of the API's server certificates, PEM.
     pub(crate) authority_pem: &'a str,
     /// Bearer token of [`ADMIN_USER`].
     pub(crate) token: &'a str,
-    /// Client certificate of [`SHARD_ADMIN_USER`].
-    pub(crate) shard_admin: &'a Identity,
+    /// Client certificate of [`SHARD_ADMIN_USER`]. Without it the file lacks kcp's contexts.
+    pub(crate) shard_admin: Option<&'a Identity>,
 }
 
 impl Kubeconfig<'_> {
     /// Renders the file. Names follow validated grammars, so they need no escaping beyond the quotes here.
     pub(crate) fn render(&self) -> String {
         let authority = inline(self.authority_pem);
-        let first = self.regions.first().map_or("", |(_, url)| url.as_str());
-        let mut clusters = vec![
-            ("root".to_owned(), format!("{first}/clusters/root")),
-            ("base".to_owned(), first.to_owned()),
-            ("system:admin".to_owned(), format!("{first}/clusters/system:admin")),
-        ];
-        let mut contexts = vec![
-            ("root".to_owned(), "root".to_owned(), ADMIN_USER),
-            ("base".to_owned(), "base".to_owned(), ADMIN_USER),
-            ("system:admin".to_owned(), "system:admin".to_owned(), SHARD_ADMIN_USER),
-            ("shard-base".to_owned(), "base".to_owned(), SHARD_ADMIN_USER),
-        ];
-        for (region, url) in self.regions {
-            clusters.push((region.clone(), format!("{url}/clusters/root")));
-            contexts.push((region.clone(), region.clone(), ADMIN_USER));
+        let (first_name, first) = self.regions.first().map_or(("", ""), |(name, url)| (name, url));
+        let (mut clusters, mut contexts) = (Vec::new(), Vec::new());
+        if self.shard_admin.is_some() {
+            clusters = vec![
+                ("root", format!("{first}/clusters/root")),
+                ("base", first.to_owned()),
+                ("system:admin", format!("{first}/clusters/system:admin")),
+            ];
+            contexts = vec![
+                ("root", "root", ADMIN_USER),
+                ("base", "base", ADMIN_USER),
+                ("system:admin", "system:admin", SHARD_ADMIN_USER),
+                ("shard-base", "base", SHARD_ADMIN_USER),
+            ];
         }
+        for (name, url) in self.regions.iter().chain(self.daemons) {
+            clusters.push((name, format!("{url}/clusters/root")));
+            contexts.push((name, name, ADMIN_USER));
+        }
+        let current = if self.shard_admin.is_some() { "root".to_owned() } else { format!("\"{first_name}\"") };
         let mut text =
-            String::from("apiVersion: v1\nkind: Config\npreferences: {}\ncurrent-context: root\nclusters:\n");
+            format!("apiVersion: v1\nkind: Config\npreferences: {{}}\ncurrent-context: {current}\nclusters:\n");
         let mut line = |line: std::fmt::Arguments<'_>| text.write_fmt(line).expect("a string takes all text");
         for (name, server) in clusters {
             line(format_args!(
                 "- name: \"{name}\"\n  cluster:\n    server: \"{server}\"\n    certificate-authority-data: {authority}\n"
             ));
+            // Each region has a `system:admin` of its own.
+            if name != "system:admin" && self.daemons.iter().all(|(daemon, _)| daemon != name) {
+                line(format_args!("    extensions: [{}]\n", self.extension()));
+            }
         }
         line(format_args!("contexts:\n"));
         for (name, cluster, user) in contexts {
             line(format_args!("- name: \"{name}\"\n  context:\n    cluster: \"{cluster}\"\n    user: \"{user}\"\n"));
         }
         line(format_args!("users:\n- name: \"{ADMIN_USER}\"\n  user:\n    token: \"{}\"\n", self.token));
-        line(format_args!(
-            "- name: \"{SHARD_ADMIN_USER}\"\n  user:\n    client-certificate-data: {}\n    client-key-data: {}\n",
-            inline(&self.shard_admin.certificate_pem),
-            inline(&self.shard_admin.key_pem)
-        ));
+        if let Some(Identity { certificate_pem, key_pem }) = self.shard_admin {
+            line(format_args!(
+                "- name: \"{SHARD_ADMIN_USER}\"\n  user:\n    client-certificate-data: {}\n    client-key-data: {}\n",
+                inline(certificate_pem),
+                inline(key_pem)
+            ));
+        }
         text
+    }
+
+    /// The list of regions to which `hanse` may turn, as `cli/src/kubeconfig/regions.rs` reads it.
+    fn extension(&self) -> String {
+        let mut regions = Vec::from_iter(self.regions);
+        regions.sort();
+        let regions: Vec<_> =
+            regions.iter().map(|(name, url)| format!("{{name: \"{name}\", server: \"{url}\"}}")).collect();
+        format!("{{name: hanse.dev/regions, extension: {{regions: [{}]}}}}", regions.join(", "))
     }
 
     /// Whether an existing kubeconfig still has this federation's credentials and URLs. One that does is kept
     /// unchanged, because its user may have switched or added contexts.
     pub(crate) fn is_served_by(&self, text: &str) -> bool {
-        [
-            inline(self.authority_pem),
-            self.token.to_owned(),
-            inline(&self.shard_admin.certificate_pem),
-            inline(&self.shard_admin.key_pem),
-        ]
-        .iter()
-        .chain(self.regions.iter().map(|(_, url)| url))
-        .all(|part| text.contains(part.as_str()))
+        let certificate = self.shard_admin.into_iter().flat_map(|own| [&own.certificate_pem, &own.key_pem]);
+        let urls = self.regions.iter().chain(self.daemons).map(|(_, url)| url.clone());
+        let parts = [inline(self.authority_pem), self.token.to_owned()].into_iter().chain(urls);
+        parts.chain(certificate.map(|pem| inline(pem))).all(|part| text.contains(&part))
     }
 }
 
@@ -88,7 +103,13 @@ mod tests {
             ("us".to_owned(), "https://127.0.0.1:6453".to_owned()),
         ];
         let shard_admin = Identity { certificate_pem: "C".into(), key_pem: "K".into() };
-        let kubeconfig = Kubeconfig { regions: &regions, authority_pem: "A", token: "t0", shard_admin: &shard_admin };
+        let kubeconfig = Kubeconfig {
+            regions: &regions,
+            daemons: &[],
+            authority_pem: "A",
+            token: "t0",
+            shard_admin: Some(&shard_admin),
+        };
         let text = kubeconfig.render();
         assert_eq!(text, EXPECTED);
         assert!(kubeconfig.is_served_by(&text));
@@ -105,10 +126,12 @@ clusters:
   cluster:
     server: "https://127.0.0.1:6443/clusters/root"
     certificate-authority-data: QQ==
+    extensions: [{name: hanse.dev/regions, extension: {regions: [{name: "eu", server: "https://127.0.0.1:6443"}, {name: "us", server: "https://127.0.0.1:6453"}]}}]
 - name: "base"
   cluster:
     server: "https://127.0.0.1:6443"
     certificate-authority-data: QQ==
+    extensions: [{name: hanse.dev/regions, extension: {regions: [{name: "eu", server: "https://127.0.0.1:6443"}, {name: "us", server: "https://127.0.0.1:6453"}]}}]
 - name: "system:admin"
   cluster:
     server: "https://127.0.0.1:6443/clusters/system:admin"
@@ -117,10 +140,12 @@ clusters:
   cluster:
     server: "https://127.0.0.1:6443/clusters/root"
     certificate-authority-data: QQ==
+    extensions: [{name: hanse.dev/regions, extension: {regions: [{name: "eu", server: "https://127.0.0.1:6443"}, {name: "us", server: "https://127.0.0.1:6453"}]}}]
 - name: "us"
   cluster:
     server: "https://127.0.0.1:6453/clusters/root"
     certificate-authority-data: QQ==
+    extensions: [{name: hanse.dev/regions, extension: {regions: [{name: "eu", server: "https://127.0.0.1:6443"}, {name: "us", server: "https://127.0.0.1:6453"}]}}]
 contexts:
 - name: "root"
   context:

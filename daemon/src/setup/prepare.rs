@@ -366,14 +366,14 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
         }
     }
     // A daemon at another site can be asked directly, whatever has become of its region's address.
-    for (plan, config) in record.plans().into_iter().zip(daemons).filter(|(plan, _)| plan.site.is_some()) {
-        regions.push((plan.name, config.own().api.clone()));
-    }
+    let at_sites = record.plans().into_iter().zip(daemons).filter(|(plan, _)| plan.site.is_some());
+    let at_sites: Vec<_> = at_sites.map(|(plan, config)| (plan.name, config.own().api.clone())).collect();
     let kubeconfig = Kubeconfig {
         regions: &regions,
+        daemons: &at_sites,
         authority_pem: &pki.api_ca,
         token: &pki.tokens.kcp_admin,
-        shard_admin: &shard_admin,
+        shard_admin: Some(&shard_admin),
     };
     let path = directory.join(KUBECONFIG);
     if !fs::read_to_string(&path).is_ok_and(|text| kubeconfig.is_served_by(&text)) {

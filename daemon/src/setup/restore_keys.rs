@@ -52,11 +52,13 @@ impl RestoreKeys<'_> {
         let (certificate, key) = RegionAuthority::paths(&made, self.region);
         write_new(&self.keys.join("region.crt"), &read_file(&certificate)?, PUBLIC)?;
         write_new(&self.keys.join("region.key"), &read_file(&key)?, SECRET)?;
+        let (token, shard_admin) = (self.tokens(is_founder, &mut changes)?, self.client_ca(&mut changes)?);
         let kubeconfig = Kubeconfig {
             regions: &[(self.region.to_string(), self.url.to_owned())],
             authority_pem: self.root.certificate_pem(),
-            token: &self.tokens(is_founder, &mut changes)?,
-            shard_admin: &self.client_ca(&mut changes)?,
+            daemons: &[],
+            token: &token,
+            shard_admin: Some(&shard_admin),
         };
         self.signing_key(&mut changes)?;
         let path = made.join("kubeconfig");
