@@ -29,6 +29,7 @@ const PAGE_ITEMS: usize = 2_000;
   hanse ws '~'             your home workspace
   hanse ws :admin          the regions, for administrators
   hanse ws --via us        the same workspace, through another region
+  eval \"$(hanse ws --shell shop)\"
   hanse ws create shop --region us --enter
   hanse ws create bank --survives region
   hanse ws move shop --region ap --unpin")]

@@ -36,6 +36,11 @@ const REGIONS: &[Step] = &[
         &[],
     ),
     fails("hanse kubeconfig update --kubeconfig open", &["has no authority"]),
+    works(
+        r#"cp admin before; (eval "$(hanse ws --shell acme)"; cd /; hanse ws --via us; kubectl config view --minify; hanse ws ..)
+           hanse ws; cmp admin before && ! grep -r token .kube/cache/hanse"#,
+        &["in this shell, the current workspace is root:acme", "/clusters/root:acme", "is root\n", "is root\n"],
+    ),
     fails("hanse ws --via mars", &["take one of eu, us"]),
 ];
 

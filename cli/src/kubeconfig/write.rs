@@ -1,9 +1,9 @@
 //! Changes a kubeconfig in one atomic write.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
-use std::path::Path;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
+use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
@@ -11,6 +11,9 @@ use super::{Context, Kubeconfig, read};
 use crate::client::ClientError;
 use crate::output::json_text;
 use crate::yaml;
+
+/// The directory of the kubeconfigs of single shells, below the user's home.
+const SHELLS: &str = ".kube/cache/hanse";
 
 impl Kubeconfig {
     /// Stores contexts, each with a cluster of the same name, and sets the current context.
@@ -28,6 +31,25 @@ impl Kubeconfig {
         }
         content["current-context"] = current.into();
         save(path, &content)
+    }
+
+    /// Puts a new, empty file before the others, so that [`Self::switch`] and kubectl write there. Returns the value of
+    /// `KUBECONFIG` for all files.
+    ///
+    /// The file is in the user's home: in a shared directory, another user could take its name after a clean-up.
+    pub(crate) fn add_first_file(&mut self) -> Result<PathBuf, ClientError> {
+        let home = std::env::home_dir()
+            .ok_or_else(|| ClientError::Refused("there is no home directory: set HOME".to_owned()))?;
+        let directory = home.join(SHELLS);
+        let create = || -> io::Result<PathBuf> {
+            DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+            Ok(tempfile::Builder::new().prefix("shell-").tempfile_in(&directory)?.keep()?.1)
+        };
+        let first = create().map_err(|source| ClientError::File { path: directory.clone(), source })?;
+        self.files.insert(0, (first, Value::Null));
+        let paths = self.files.iter().map(|(path, _)| std::path::absolute(path).unwrap_or_else(|_| path.clone()));
+        let list = std::env::join_paths(paths).map(PathBuf::from);
+        list.or(Err(ClientError::Refused("KUBECONFIG cannot name a path with a colon: move the kubeconfig".to_owned())))
     }
 }
 

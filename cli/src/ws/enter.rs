@@ -1,12 +1,17 @@
 //! `hanse ws PATH`: points kubectl at a workspace. It uses the same two contexts as kcp's plugin, so the two tools can
 //! be mixed.
 
+use std::io::IsTerminal;
+use std::path::Path;
+
 use clap::Args;
+use hanse_usage::quoted;
 use serde_json::json;
 
 use crate::client::ClientError;
 use crate::kube::Kube;
 use crate::kubeconfig::{Context, regions};
+use crate::output;
 use crate::workspace_path::resolve;
 
 const CURRENT: &str = "workspace.kcp.io/current";
@@ -17,6 +22,9 @@ pub(super) struct Enter {
     /// Talk to this region from now on [default: that of the context, or another if it does not answer]
     #[arg(long, value_name = "REGION")]
     via: Option<String>,
+    /// For one shell only: print a command that gives it a current workspace of its own
+    #[arg(long)]
+    shell: bool,
 }
 
 impl Enter {
@@ -24,6 +32,7 @@ impl Enter {
         let from = kube.context()?;
         let refused = |why: &str| ClientError::Refused(why.to_owned());
         let to = match (typed, &self.via) {
+            (".", None) if self.shell => from.clone(),
             (".", None) => return Ok(shown(&from, as_json)),
             ("-", None) => {
                 kube.kubeconfig()?.context(Some(PREVIOUS)).or(Err(refused("no workspace was entered before")))?
@@ -32,8 +41,10 @@ impl Enter {
             (_, None) => destination(kube, typed)?,
             (_, Some(region)) => destination(&kube.via(region)?, typed)?,
         };
-        kube.kubeconfig()?.switch(&[(PREVIOUS, &from), (CURRENT, &to)], CURRENT)?;
-        Ok(shown(&to, as_json))
+        let mut kubeconfig = kube.kubeconfig()?;
+        let files = self.shell.then(|| kubeconfig.add_first_file()).transpose()?;
+        kubeconfig.switch(&[(PREVIOUS, &from), (CURRENT, &to)], CURRENT)?;
+        Ok(files.map_or_else(|| shown(&to, as_json), |files| for_shell(&to, &files, as_json)))
     }
 }
 
@@ -58,6 +69,20 @@ fn destination(kube: &Kube, typed: &str) -> Result<Context, ClientError> {
         regions::note(&mut to.cluster, &all);
     }
     Ok(to)
+}
+
+/// Standard output gets only what the shell evaluates.
+fn for_shell(context: &Context, files: &Path, as_json: bool) -> String {
+    if as_json {
+        let (path, server) = (context.server().1, &context.cluster["server"]);
+        return format!("{:#}\n", json!({"path": path, "server": server, "kubeconfig": files.to_string_lossy()}));
+    }
+    let said = match std::io::stdout().is_terminal() {
+        true => "nothing has changed yet: type the next line, or eval \"$(hanse ws --shell PATH)\"\n".to_owned(),
+        false => format!("in this shell, {}", shown(context, false)),
+    };
+    drop(output::write(&mut std::io::stderr(), &said));
+    format!("export KUBECONFIG={}\n", quoted(files))
 }
 
 fn shown(context: &Context, as_json: bool) -> String {
