@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped, unless};
-use crate::workspace_path::resolve;
+use crate::workspace_path::{mounted, resolve};
 
 pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
 const ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
@@ -40,6 +40,11 @@ impl Binding {
 }
 
 impl Grant {
+    /// A role in all namespaces of a workspace.
+    pub(crate) fn new(kube: &Kube, subject: String, role: String, workspace: String) -> Self {
+        Self { subject, role, workspace, namespace: None, kube: kube.clone() }
+    }
+
     /// Creates the bindings. Idempotent.
     pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
         let (path, bindings) = self.bindings()?;
@@ -108,15 +113,15 @@ impl Grant {
         Ok((path, bindings))
     }
 
-    /// Returns the id of a mounted workspace. Its path routes to the mounted cluster; only its id reaches its bindings.
+    /// Returns the id of a mounted workspace, if the grant is possible there.
     fn mounted(&self, path: &str) -> Result<Option<String>, ClientError> {
-        let mount = unless("NotFound", self.kube.get(&format!("/clusters/{path}/access/mount")))?;
+        let mount = mounted(&self.kube, path)?;
         if mount.is_some() && (self.namespace.is_some() || !ROLES.contains(&&*self.role) && self.role != ACCESS) {
             return Err(ClientError::Refused(format!(
                 "{path} is a mounted cluster: grant view, edit, admin or cluster-admin for all of it; or grant {ACCESS}, and bind the user hanse:NAME there with kubectl"
             )));
         }
-        Ok(mount.and_then(|mount| mount["cluster"].as_str().map(escaped)))
+        Ok(mount)
     }
 
     /// Checks that the role exists. Kubernetes accepts a binding to a missing role, so a typo would silently grant

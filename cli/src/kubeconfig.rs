@@ -2,7 +2,7 @@
 
 pub(crate) mod regions;
 mod update;
-mod write;
+pub(crate) mod write;
 
 use std::fs::{self, File};
 use std::io::ErrorKind;

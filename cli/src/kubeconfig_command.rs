@@ -1,4 +1,6 @@
-//! `hanse kubeconfig`: keeps a context for each region in the user's kubeconfig.
+//! `hanse kubeconfig`: prints a kubeconfig for a service account, or keeps a context for each region in the user's own.
+
+mod account;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -8,9 +10,18 @@ use crate::kube::Kube;
 use crate::table;
 
 #[derive(Debug, Args)]
+#[command(
+    subcommand_negates_reqs = true,
+    after_help = "Examples:
+  hanse kubeconfig update
+  (umask 077; hanse kubeconfig --service-account deploy --role edit -w root:acme >ci.yaml)
+  hanse kubeconfig --service-account flux --no-expiry"
+)]
 pub(crate) struct KubeconfigCommand {
     #[command(subcommand)]
-    verb: Verb,
+    verb: Option<Verb>,
+    #[command(flatten)]
+    account: account::Account,
     #[command(flatten)]
     kube: Kube,
 }
@@ -27,8 +38,13 @@ enum Verb {
 
 impl KubeconfigCommand {
     pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
-        let Verb::Update { prefix } = &self.verb;
-        update(&self.kube, prefix.as_deref().unwrap_or_default(), as_json)
+        match &self.verb {
+            None => self.account.kubeconfig(&self.kube, as_json),
+            Some(_) if self.account != account::Account::default() => {
+                Err(ClientError::Refused("these flags are for a new kubeconfig: leave out `update`".to_owned()))
+            }
+            Some(Verb::Update { prefix }) => update(&self.kube, prefix.as_deref().unwrap_or_default(), as_json),
+        }
     }
 }
 

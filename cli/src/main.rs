@@ -190,7 +190,7 @@ enum Command {
     },
     /// Enter, show and create workspaces, as the user of your kubeconfig
     Ws(ws::Ws),
-    /// Keep a context for each region in your kubeconfig
+    /// Print a kubeconfig for CI or GitOps, or keep a context for each region in your own
     Kubeconfig(kubeconfig_command::KubeconfigCommand),
     /// Give a user or a group a role in a workspace, and access to it
     #[command(

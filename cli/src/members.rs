@@ -88,6 +88,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
         's' => 1,
         'm' => 60,
         'h' => 3600,
+        'd' => 86_400,
         _ => return Err(wrong()),
     };
     let number: u64 = text[..text.len() - unit.len_utf8()].parse().map_err(|_error| wrong())?;
@@ -512,7 +513,7 @@ mod tests {
         assert_eq!(duration("90s").unwrap().as_secs(), 90);
         assert_eq!(duration("15m").unwrap().as_secs(), 900);
         assert_eq!(duration("1h").unwrap().as_secs(), 3600);
-        for wrong in ["", "5", "m", "-1s", "1d", "99999999999999999999h", "1\u{e9}"] {
+        for wrong in ["", "5", "m", "-1s", "1w", "99999999999999999999h", "1\u{e9}"] {
             assert!(duration(wrong).is_err(), "{wrong}");
         }
     }

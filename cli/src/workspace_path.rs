@@ -1,7 +1,7 @@
 //! Resolves a workspace argument to its path, as kcp's kubectl plugin does.
 
 use crate::client::ClientError;
-use crate::kube::Kube;
+use crate::kube::{Kube, escaped, unless};
 
 pub(crate) const WORKSPACES: &str = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
 
@@ -17,6 +17,13 @@ pub(crate) fn resolve(kube: &Kube, typed: &str) -> Result<String, ClientError> {
         None => join(kube.context()?.server().1, typed),
     };
     joined.map_err(ClientError::Refused)
+}
+
+/// The id of a mounted cluster's workspace; `None` for another workspace. The path of a mount leads to the cluster, and
+/// only its id leads to Hanse's own objects.
+pub(crate) fn mounted(kube: &Kube, path: &str) -> Result<Option<String>, ClientError> {
+    let mount = unless("NotFound", kube.get(&format!("/clusters/{path}/access/mount")))?;
+    Ok(mount.and_then(|mount| mount["cluster"].as_str().map(escaped)))
 }
 
 /// `:a:b`, `root:a` and `user:a` are absolute; other paths are relative to the current workspace. `.` and `..` work as

@@ -44,6 +44,21 @@ const REGIONS: &[Step] = &[
     fails("hanse ws --via mars", &["take one of eu, us"]),
 ];
 
+const PIPELINES: &[Step] = &[
+    works(
+        "hanse ws create ci --region us; hanse kubeconfig --service-account deploy --role edit -w ci >ci; hanse ws move ci --to :root:cd
+         export KUBECONFIG=ci; kubectl config current-context; kubectl create configmap a; await kubectl --context eu get configmap a",
+        &["created the service account", "has the role edit", "lasts until 20", "us\n", "configmap/a created"],
+    ),
+    fails("kubectl --kubeconfig ci -s $SERVER/clusters/root:acme get configmaps", &["Forbidden"]),
+    works(
+        "hanse kubeconfig --service-account deploy -w cd --no-expiry -o json >forever; export KUBECONFIG=forever
+         kubectl delete secret --all; kubectl get configmaps; :",
+        &["delete the Secret deploy-token-", "deleted", "Unauthorized"],
+    ),
+    fails("hanse kubeconfig --service-account deploy --kubeconfig ann", &["forbidden"]),
+];
+
 /// `eu` is dead.
 const WITHOUT_EU: &[Step] = &[
     works(
@@ -98,6 +113,7 @@ fn one_kubeconfig_serves_a_user_and_outlives_its_region() -> Result<()> {
     let first = format!("PATH='{}':$PATH{FUNCTIONS}", binary("")?.display());
     let shell = Shell::new(&federation, &[])?.beginning_with(first);
     shell.run_all(REGIONS)?;
+    shell.run_all(PIPELINES)?;
     let written = type_at_a_dying_region(&shell, &federation, "hanse ws create twice")?;
     ensure!(written.contains("may have been made") && !written.contains("using region"), "{written}");
     let read = type_at_a_dying_region(&shell, &federation, "hanse ws tree")?;

@@ -8,6 +8,7 @@ use http::uri::Authority;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::write::insert;
 use super::{Context, extension, set_extension, split_server};
 use crate::client::ClientError;
 
@@ -58,6 +59,21 @@ impl Context {
         let mut context = self.clone();
         set_host(&mut context.cluster, &region.server);
         Ok(context)
+    }
+
+    /// A kubeconfig with this user and workspace, and a context for each region. The first region's is the current one.
+    /// Without regions, or without an authority for them, it has this context alone.
+    pub(crate) fn for_regions(&self, regions: &[Region]) -> Value {
+        let mut sorted = regions.to_vec();
+        sorted.sort_by(|a, b| a.name.cmp(&b.name));
+        let mut contexts = regions.iter().filter_map(|region| {
+            let mut context = Self { name: region.name.clone(), ..self.at(region).ok()? };
+            note(&mut context.cluster, &sorted);
+            Some(context)
+        });
+        let mut content = contexts.next().as_ref().unwrap_or(self).to_kubeconfig();
+        contexts.for_each(|context| insert(&mut content, &context.name, &context));
+        content
     }
 
     pub(crate) fn has_authority(&self) -> bool {

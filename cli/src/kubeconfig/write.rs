@@ -64,7 +64,7 @@ pub(super) fn insert(content: &mut Value, name: &str, context: &Context) {
 }
 
 /// Formats a kubeconfig.
-fn text(content: &Value) -> String {
+pub(crate) fn text(content: &Value) -> String {
     yaml::written(content).unwrap_or_else(|| json_text(&format!("{content:#}\n")).into_owned())
 }
 
