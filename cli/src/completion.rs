@@ -38,7 +38,7 @@ pub(crate) fn names(mut client: Client, line: &str) -> Result<String, ClientErro
             (Tree::fetch(&client, parent)?.json()["nodes"].take(), "path")
         }
         ["ws"]
-        | ["ws", "use" | "tree" | "move" | "budget"]
+        | ["ws", "use" | "tree" | "ls" | "create" | "delete" | "rename" | "move" | "budget"]
         | ["ws", "move", .., "--to"]
         | [.., "-w" | "--under"]
         | ["top"]

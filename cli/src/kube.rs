@@ -139,6 +139,11 @@ impl Kube {
         self.send(Method::DELETE, path, &Value::Null)
     }
 
+    /// DELETE with `DeleteOptions`.
+    pub(crate) fn delete_with(&self, path: &str, options: &Value) -> Result<Value, ClientError> {
+        self.send(Method::DELETE, path, options)
+    }
+
     fn send(&self, method: Method, path: &str, body: &Value) -> Result<Value, ClientError> {
         self.send_as(JSON, &method, path, body)
     }

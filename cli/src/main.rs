@@ -188,7 +188,7 @@ enum Command {
         #[command(subcommand)]
         command: RestoreCommand,
     },
-    /// Enter, show and create workspaces, as the user of your kubeconfig
+    /// Enter, show, create and delete workspaces, as the user of your kubeconfig
     Ws(ws::Ws),
     /// Print a kubeconfig for CI or GitOps, or keep a context for each region in your own
     Kubeconfig(kubeconfig_command::KubeconfigCommand),
@@ -231,7 +231,7 @@ enum Command {
 
 /// Verbs that kubectl users may type, each with the commands to suggest.
 const SYNONYMS: [(&str, &[&str]); 3] =
-    [("create", &["ws create", "token create"]), ("get", &["tree", "members"]), ("ls", &["tree", "members"])];
+    [("create", &["ws create", "token create"]), ("get", &["tree", "members"]), ("ls", &["ws ls", "tree", "members"])];
 
 const EXAMPLES: &str = "Examples:
   hanse status                     of the federation in ./hanse-data

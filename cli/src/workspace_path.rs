@@ -56,6 +56,11 @@ pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String>
     Ok(path.join(":"))
 }
 
+/// The parent and the name of a workspace. `None` for `root`, an id and a home, whose paths do not name a parent.
+pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
+    path.rsplit_once(':').filter(|(parent, _)| *parent != "user")
+}
+
 #[cfg(test)]
 mod tests {
     use super::join;

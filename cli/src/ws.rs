@@ -1,7 +1,10 @@
 //! `hanse ws`: enters, shows and changes workspaces.
 
 mod budget;
+mod create;
+mod delete;
 mod enter;
+mod list;
 pub(crate) mod progress;
 pub(crate) mod relocation;
 
@@ -14,7 +17,7 @@ use serde_json::json;
 use crate::client::{ClientError, read};
 use crate::kube::Kube;
 use crate::table;
-use crate::workspace_path::{WORKSPACES, join, resolve};
+use crate::workspace_path::{join, resolve};
 use enter::Enter;
 
 /// The number of workspaces that one request asks for.
@@ -31,7 +34,9 @@ const PAGE_ITEMS: usize = 2_000;
   hanse ws --via us        the same workspace, through another region
   eval \"$(hanse ws --shell shop)\"
   hanse ws create shop --region us --enter
-  hanse ws create bank --survives region
+  hanse ws create root:acme:bank --survives region
+  hanse ws ls
+  hanse ws delete shop
   hanse ws move shop --region ap --unpin")]
 pub(crate) struct Ws {
     /// The workspace to enter; without one, the current one is shown
@@ -56,22 +61,21 @@ enum Verb {
         /// Only this one, and those below it
         path: Option<String>,
     },
-    /// Create a workspace below the current one
-    Create {
-        /// Its name
+    /// Show the workspaces directly below one
+    Ls {
+        /// The parent [default: the current workspace]
+        path: Option<String>,
+    },
+    /// Create a workspace
+    Create(create::Create),
+    /// Delete a workspace with all that is in it
+    Delete(delete::Delete),
+    /// Give a workspace another name in its parent
+    Rename {
+        /// The workspace
+        path: String,
+        /// Its new name
         name: String,
-        /// Its type: NAME, or PATH:NAME
-        #[arg(long = "type", value_name = "TYPE")]
-        of_type: Option<String>,
-        /// Where it lives [default: the region that you talk to]
-        #[arg(long)]
-        region: Option<String>,
-        /// Choose a region by what the loss of a site does to it
-        #[arg(long, value_name = "WHAT")]
-        survives: Option<Survives>,
-        /// Enter it
-        #[arg(long)]
-        enter: bool,
     },
     /// Move a workspace to another region while it is used, or to another path
     Move(relocation::Relocation),
@@ -123,6 +127,9 @@ impl Ws {
         let kube = &self.kube;
         match &self.verb {
             None => self.enter.run(kube, self.path.as_deref().unwrap_or("."), as_json),
+            Some(_) if self.path.is_some() => {
+                Err(ClientError::Refused("write the workspace after the command, as in `hanse ws ls PATH`".to_owned()))
+            }
             Some(Verb::Use { path }) => self.enter.run(kube, path, as_json),
             Some(_) if self.enter != Enter::default() => {
                 Err(ClientError::Refused("these flags are for entering a workspace: type two commands".to_owned()))
@@ -131,29 +138,10 @@ impl Ws {
             Some(Verb::Move(relocation)) => relocation.run(kube, as_json),
             Some(Verb::Budget(budget)) => budget.run(kube, as_json),
             Some(Verb::Complete { word }) => complete(kube, word.as_deref().unwrap_or_default()),
-            Some(Verb::Create { name, of_type, region, survives, enter: enters }) => {
-                let (parent, mut workspace) = (resolve(kube, ".")?, json!({"metadata": {"name": name}}));
-                if let Some(of_type) = of_type {
-                    let (path, name) = of_type.trim_start_matches(':').rsplit_once(':').unwrap_or(("", of_type));
-                    workspace["spec"]["type"] = json!({"path": path, "name": name});
-                }
-                if let Some(region) = region {
-                    workspace["spec"]["location"]["selector"]["matchLabels"]["region"] = json!(region);
-                }
-                if let Some((key, value)) = survives.map(Survives::label) {
-                    workspace["spec"]["location"]["selector"]["matchLabels"][key] = json!(value);
-                }
-                let made = kube.post(&format!("/clusters/{parent}{WORKSPACES}"), &workspace)?;
-                let entered =
-                    if *enters { self.enter.run(kube, &format!(":{parent}:{name}"), false)? } else { String::new() };
-                let [phase, region] = [&made["status"]["phase"], &made["metadata"]["labels"]["region"]]
-                    .map(|text| text.as_str().unwrap_or("?"));
-                Ok(if as_json {
-                    format!("{made:#}\n")
-                } else {
-                    format!("{parent}:{name} is {phase} in region {region}\n{entered}")
-                })
-            }
+            Some(Verb::Ls { path }) => list::run(kube, path.as_deref().unwrap_or("."), as_json),
+            Some(Verb::Create(create)) => create.run(kube, as_json),
+            Some(Verb::Delete(delete)) => delete.run(kube, as_json),
+            Some(Verb::Rename { path, name }) => relocation::Relocation::renaming(kube, path, name)?.run(kube, as_json),
         }
     }
 }

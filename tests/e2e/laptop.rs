@@ -44,6 +44,29 @@ const REGIONS: &[Step] = &[
     fails("hanse ws --via mars", &["take one of eu, us"]),
 ];
 
+const WORKSPACES: &[Step] = &[
+    works(
+        "hanse ws create root:a; hanse ws create a:b; hanse ws rename a:b c; hanse ws ls a; hanse ws ls a -o json",
+        &[
+            "root:a:b is Ready",
+            "root:a:b is now root:a:c",
+            "PHASE",
+            "c      universal   eu       Ready",
+            r#""name": "c""#,
+        ],
+    ),
+    fails("hanse ws delete a", &["such as c", "--recursive"]),
+    fails(
+        "hanse ws delete :root || hanse ws create a:.. || hanse ws rename a x:y",
+        &["root stays", "no new", "no name"],
+    ),
+    works("hanse ws delete a --recursive; ! kubectl get ws a", &["root:a is deleted", "not found"]),
+    works(
+        "hanse ws create root; hanse grant ann view root:root; hanse ws ls :root:root --kubeconfig ann; hanse ws delete root:root",
+        &["root:root is Ready", "you may not list", "root:root ", "root:root is deleted"],
+    ),
+];
+
 const PIPELINES: &[Step] = &[
     works(
         "hanse ws create ci --region us; hanse kubeconfig --service-account deploy --role edit -w ci >ci; hanse ws move ci --to :root:cd
@@ -113,6 +136,7 @@ fn one_kubeconfig_serves_a_user_and_outlives_its_region() -> Result<()> {
     let first = format!("PATH='{}':$PATH{FUNCTIONS}", binary("")?.display());
     let shell = Shell::new(&federation, &[])?.beginning_with(first);
     shell.run_all(REGIONS)?;
+    shell.run_all(WORKSPACES)?;
     shell.run_all(PIPELINES)?;
     let written = type_at_a_dying_region(&shell, &federation, "hanse ws create twice")?;
     ensure!(written.contains("may have been made") && !written.contains("using region"), "{written}");

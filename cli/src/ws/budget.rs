@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
 use crate::table;
-use crate::workspace_path::{WORKSPACES, resolve};
+use crate::workspace_path::{WORKSPACES, resolve, split};
 
 const ANNOTATION_PREFIX: &str = "budget.hanse.dev/";
 const MEASURES: [&str; 5] = ["bytes", "objects", "workspaces", "depth", "published-bytes"];
@@ -51,8 +51,8 @@ impl Budget {
             return Ok(show(&fetch()?));
         }
         // An id or `user:NAME` does not name the parent.
-        let whole = match path.rsplit_once(':') {
-            None | Some(("user", _)) => text(&fetch()?["items"][0]["path"]).to_owned(),
+        let whole = match split(&path) {
+            None => text(&fetch()?["items"][0]["path"]).to_owned(),
             Some(_) => path.clone(),
         };
         set(kube, &whole, &changes)?;

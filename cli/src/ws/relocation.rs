@@ -14,7 +14,7 @@ use super::progress::Progress;
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
 use crate::output::{self, lines};
-use crate::workspace_path::{WORKSPACES, resolve};
+use crate::workspace_path::{WORKSPACES, resolve, split};
 
 /// The most workspaces that one command moves at a time.
 const MOVES_MAX: usize = 8;
@@ -114,6 +114,23 @@ impl Order<'_> {
 }
 
 impl Relocation {
+    /// The move that gives a workspace another name in its parent.
+    pub(super) fn renaming(kube: &Kube, typed: &str, name: &str) -> Result<Self, ClientError> {
+        let path = resolve(kube, typed)?;
+        let refused = |why: String| Err(ClientError::Refused(why));
+        match split(&path) {
+            _ if name.contains([':', '.']) => {
+                refused(format!("{name:?} is no name: give a path to `hanse ws move --to`"))
+            }
+            None => refused(format!(
+                "{path} names no parent: give the path that `hanse ws tree` shows; root keeps its name"
+            )),
+            Some((parent, _)) => {
+                Ok(Self { path: format!(":{path}"), to: Some(format!(":{parent}:{name}")), ..Self::default() })
+            }
+        }
+    }
+
     pub(super) fn run(&self, kube: &Kube, as_json: bool) -> Result<String, ClientError> {
         let found = kube.get(&format!("/clusters/{}/move", resolve(kube, &self.path)?))?;
         let mut top = Workspace { path: text(&found["path"]).to_owned(), id: text(&found["id"]).to_owned() };

@@ -22,7 +22,7 @@ pub fn quoted(path: &std::path::Path) -> String {
 }
 
 /// Subcommands that are never suggested for a mistyped one, because they can destroy data.
-const DESTRUCTIVE: [&str; 3] = ["recover", "restore", "remove"];
+const DESTRUCTIVE: [&str; 4] = ["delete", "recover", "restore", "remove"];
 
 /// Rewrites the subcommands that a clap error suggests, and removes destructive ones. `synonyms` maps the command names
 /// of other programs to the equivalent subcommands.
