@@ -43,6 +43,9 @@ enum Command {
         /// The configuration
         #[arg(default_value = INSTALLED)]
         file: PathBuf,
+        /// For root: test with the rights of this user [default: the owner of `data`, or of its parent]
+        #[arg(long, value_name = "NAME")]
+        user: Option<String>,
     },
     /// Found a federation: make keys and a configuration, and start its first daemon on this machine
     Init(InitArgs),
@@ -138,7 +141,7 @@ fn start(command: Command) -> anyhow::Result<()> {
             runtime.block_on(join::join(args))?;
         }
         Command::Init(args) => init(args)?,
-        Command::Check { file } => writeln!(io::stdout(), "{}", run::check::check(&Config::load(&file)?)?)?,
+        Command::Check { file, user } => writeln!(io::stdout(), "{}", run::check::check(&file, user.as_deref())?)?,
         Command::Manual(manual) => write!(io::stdout(), "{}", manual.run(Arguments::command())?)?,
         Command::Authority(args) => join::authority(&args)?,
         Command::Restore(args) => {

@@ -4,6 +4,7 @@
 //! process when one of its loops stops beating. A disk that stalls is Raft's concern (`raft/src/disk_watch.rs`): the
 //! replica hands over leadership and stays out of its group until the disk responds. A disk error ends the daemon.
 
+pub(crate) mod account;
 pub(crate) mod disk_space;
 pub(crate) mod lock;
 pub(crate) mod log;

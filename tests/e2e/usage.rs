@@ -56,6 +56,8 @@ const LINES: &[(&str, &str)] = &[
     (": >d/t; edited 's/tokens.csv/t/'", "it has no token"),
     ("printf 'a,ann,1\\na,bob,2\\n' >d/t; edited 's/tokens.csv/t/'", "have the same token"),
     ("echo 'a,ann,1,“staff”' >d/t; edited 's/tokens.csv/t/'", "curly quotes"),
+    ("mv d/api.crt d/peer.crt .; hansed check d/hansed.toml | grep -c 'at its start$\\|is valid'; mv *.crt d", "3"),
+    ("audited /nonexistent/audit.log '{level: Metadata}'", "/nonexistent cannot be written: No such file"),
     ("iconv -t UTF-16 d/old >d/new; hansed check d/new", "not UTF-8"),
     (
         "cd $HANSE_DATA_DIR; kill $(cat us-1/hansed.pid); while [ -e us-1/hansed.pid ]; do sleep 0.1; done; hanse status | grep -c '[0-9]\\{12\\}'",
@@ -63,6 +65,7 @@ const LINES: &[(&str, &str)] = &[
     ),
 ];
 const FUNCTIONS: &str = r#"edited() { sed "$1" d/hansed.toml >d/new; hansed check d/new; }
+audited() { echo "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [$2]}" >d/policy; edited "\$a [audit]\npolicy = 'policy'\nfile = '$1'"; }
 tab() { source <(hanse completions bash); COMP_WORDBREAKS=: COMP_LINE=$1 COMP_POINT=${#1} _hanse_with_names; echo "[${COMPREPLY[*]}]"; }"#;
 
 #[test]
@@ -84,6 +87,27 @@ fn the_command_lines_answer_as_people_expect() -> Result<()> {
         }
     }
     ensure!(wrong.is_empty(), "{wrong}");
+    Ok(())
+}
+
+/// Root adds a key and an audit log to the files of a daemon that the user 4321 runs.
+const OF_ANOTHER_USER: &str = r#"exec 2>&1; chmod 755 .
+"$0" init --region eu --address localhost:7 --data-dir d >/dev/null; chown -R 4321 d
+printf '%064d\n' 1 | install -m 0600 /dev/stdin d/disk.keys; echo '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}' >d/policy
+printf '%s\n' '[disk]' 'encryption_keys = "disk.keys"' '[audit]' 'policy = "policy"' 'file = "../audit.log"' >>d/hansed.toml
+check() { "$0" check d/hansed.toml "$@"; }
+check; check --user root; chown 4321 d/disk.keys d/policy; check; chown 4321 .; check; ls"#;
+
+#[test]
+#[ignore = "needs root"]
+fn check_has_the_rights_of_the_daemons_user() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let mut bash = Command::new("bash");
+    let output = bash.args(["-c", OF_ANOTHER_USER]).arg(binary("hansed")?).current_dir(&directory).output()?;
+    let printed = String::from_utf8(output.stdout)?;
+    let wanted = ["disk.keys: Permission denied", "for the user root", "cannot be written", "for the user 4321", "d"];
+    let is_as_wanted = printed.lines().zip(wanted).all(|(line, words)| line.contains(words));
+    ensure!(is_as_wanted && printed.lines().count() == wanted.len(), "{printed}");
     Ok(())
 }
 

@@ -55,6 +55,14 @@ pub(crate) fn renew(config: &Config) -> Result<bool, PkiError> {
     sign(config, &authority, &read_file(&config.api.key)?).map(|()| true)
 }
 
+/// Whether [`renew`] would sign a missing certificate.
+///
+/// # Errors
+/// A [`PkiError`] if a file of the authorities cannot be used.
+pub(crate) fn can_sign(config: &Config) -> Result<bool, PkiError> {
+    Ok(trusted_authority(config)?.is_some())
+}
+
 /// Returns the host that clients connect to (the region's, or else this daemon's own) if the PEM certificate does not
 /// name it.
 pub(crate) fn unnamed_address(config: &Config, certificate_pem: &str) -> Option<String> {

@@ -147,7 +147,11 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, KeyError> {
     if found.is_empty() { Err(content("it holds no certificate".to_owned())) } else { Ok(found) }
 }
 
-fn key(path: &Path) -> Result<PrivateKeyDer<'static>, KeyError> {
+/// Reads a private key.
+///
+/// # Errors
+/// A [`KeyError`] if the file is unreadable or holds none.
+pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, KeyError> {
     PrivateKeyDer::from_pem_slice(read(path)?.as_bytes())
         .map_err(|error| KeyError::Content { path: path.to_owned(), why: format!("it holds no private key: {error}") })
 }
