@@ -54,8 +54,17 @@ const LINES: &[(&str, &str)] = &[
     ("edited 's/^daemon = .*/daemon = 5/'", "peer.crt is not our own certificate"),
     ("edited 's/tokens.csv/root.crt/'", "root.crt"),
     (": >d/t; edited 's/tokens.csv/t/'", "it has no token"),
-    ("printf 'a,ann,1\\na,bob,2\\n' >d/t; edited 's/tokens.csv/t/'", "have the same token"),
-    ("echo 'a,ann,1,“staff”' >d/t; edited 's/tokens.csv/t/'", "curly quotes"),
+    ("printf 'a,ann,1\\na,bob,2\\n' >d/t; edited 's/tokens.csv/t/' || echo refused", "2 (\"bob\") have the same token, and only the later one counts: remove one\nrefused"),
+    ("echo 'a,ann,1,“staff”' >d/t; edited 's/tokens.csv/t/' || echo refused", "use straight ones\nrefused"),
+    (
+        "audited log '{level: None, verbs: [CREATE, get], resources: [{resources: [ConfigMap, secrets]}]}' | grep -c 'never matches\\|is valid'",
+        "3",
+    ),
+    (
+        "cd $HANSE_DATA_DIR; printf 'b,ann,1\\nb,bob,2\\n' >>pki/tokens.csv; until grep 'same token' eu-1/hansed.log; do sleep 0.1; done
+         until kubectl --token b auth whoami | grep bob; do sleep 0.1; done; echo accepted",
+        "accepted",
+    ),
     ("mv d/api.crt d/peer.crt .; hansed check d/hansed.toml | grep -c 'at its start$\\|is valid'; mv *.crt d", "3"),
     ("audited /nonexistent/audit.log '{level: Metadata}'", "/nonexistent cannot be written: No such file"),
     ("iconv -t UTF-16 d/old >d/new; hansed check d/new", "not UTF-8"),

@@ -2,7 +2,7 @@
 //! start. In a running daemon its last good content stays in force, and the log, `hanse status` and a metric report the
 //! error.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::config_file::{FileError, kubeconfig};
 use hanse_api_authn::oidc::AuthenticationConfiguration;
-use hanse_api_authn::token_file::TokenTable;
+use hanse_api_authn::token_file::{self, TokenTable};
 use hanse_api_authn::token_webhook::TokenWebhook;
 use hanse_api_egress::Caller;
 use hanse_api_server::api::Api;
@@ -51,7 +51,8 @@ impl Credentials {
     ) -> Result<Self, PkiError> {
         let mut files = Vec::new();
         let mut follow = |path: &PathBuf, load: Load| files.push(File { path: path.clone(), load, loaded: None });
-        follow(&config.api.tokens, Box::new(|to, text| TokenTable::parse(text).map(|tokens| to.set_tokens(tokens))));
+        let tokens = config.api.tokens.clone();
+        follow(&config.api.tokens, Box::new(move |to, text| load_tokens(to, &tokens, text)));
         if let (Some(path), Some(issuer)) = (&config.api.service_account_key, authenticator.issuer().cloned()) {
             follow(path, Box::new(move |_, text| issuer.set_keys(text)));
         }
@@ -93,6 +94,15 @@ impl Credentials {
         }
         self.state.store(Arc::new(errors));
     }
+}
+
+/// Only warns of mistakes: the other users of the file must still get in.
+fn load_tokens(authenticator: &Authenticator, path: &Path, text: &str) -> Result<(), FileError> {
+    authenticator.set_tokens(TokenTable::parse(text)?);
+    for doubt in token_file::doubts(text.as_bytes()) {
+        tracing::warn!(file = %path.display(), doubt, "the token file may not do what you mean");
+    }
+    Ok(())
 }
 
 impl File {

@@ -22,7 +22,10 @@ use crate::keys::pki::{PkiError, SECRET, read_file, unusable};
 /// # Errors
 /// A file cannot be read, used or written.
 pub(super) fn open(config: &audit::Audit) -> Result<Arc<Audit>, PkiError> {
-    let policy = Policy::parse(&read_file(&config.policy)?).map_err(|source| unusable(&config.policy, source))?;
+    let policy = policy(config)?;
+    for doubt in policy.doubts() {
+        tracing::warn!(file = %config.policy.display(), doubt, "the audit policy may not do what you mean");
+    }
     let mut sinks: Vec<Box<dyn Sink>> = Vec::new();
     if let Some(file) = &config.file {
         for_appending(&file.path).map_err(|source| PkiError::Disk { path: file.path.clone(), source })?;
@@ -33,6 +36,14 @@ pub(super) fn open(config: &audit::Audit) -> Result<Arc<Audit>, PkiError> {
         sinks.push(Box::new(Webhook::new(endpoint)));
     }
     Ok(Arc::new(Audit::new(policy, sinks, config.overflow)))
+}
+
+/// Reads the audit policy.
+///
+/// # Errors
+/// The file cannot be read or used.
+pub(super) fn policy(config: &audit::Audit) -> Result<Policy, PkiError> {
+    Policy::parse(&read_file(&config.policy)?).map_err(|source| unusable(&config.policy, source))
 }
 
 impl Sink for AuditFile {

@@ -76,8 +76,11 @@ fn check_files(config: &Config) -> Result<Vec<String>> {
     if let Some(audit) = &config.audit {
         warnings.extend(check_audit(config, audit)?);
     }
-    let rows = token_file::rows(read_file(&config.api.tokens)?.as_bytes()).unwrap_or_default();
-    warnings.extend(token_file::doubts(&rows).iter().map(|doubt| format!("{}: {doubt}", config.api.tokens.display())));
+    // A start only warns of these mistakes, so that an upgrade stops no daemon.
+    let (path, tokens) = (config.api.tokens.display(), read_file(&config.api.tokens)?);
+    let mistakes = token_file::mistakes(tokens.as_bytes());
+    ensure!(mistakes.is_empty(), "{path}: {}", mistakes.join("; "));
+    warnings.extend(token_file::doubts(tokens.as_bytes()).iter().map(|doubt| format!("{path}: {doubt}")));
     Ok(warnings)
 }
 
@@ -103,13 +106,16 @@ fn check_directories(config: &Config) -> Result<()> {
 fn check_audit(config: &Config, audit: &Audit) -> Result<Vec<String>> {
     // Opening the audit log would create it.
     audit_log::open(&Audit { file: None, ..audit.clone() })?;
-    let Some(log) = audit.file.as_ref().map(|file| &file.path) else { return Ok(Vec::new()) };
+    let doubts = audit_log::policy(audit)?.doubts();
+    let mut warnings = Vec::from_iter(doubts.iter().map(|doubt| format!("{}: {doubt}", audit.policy.display())));
+    let Some(log) = audit.file.as_ref().map(|file| &file.path) else { return Ok(warnings) };
     ensure!(!log.is_dir(), "{} is a directory: write the path of a file in [audit]", log.display());
     expect_writable(if is_missing(log) { directory_of(log) } else { log })?;
     let state = directory_of(&config.pid_file);
     let is_outside = state.to_string_lossy().starts_with(STATE_DIRECTORY) && !log.starts_with(state);
     let outside = format!("{} is outside {}: the unit needs ReadWritePaths= for it", log.display(), state.display());
-    Ok(Vec::from_iter(is_outside.then_some(outside)))
+    warnings.extend(is_outside.then_some(outside));
+    Ok(warnings)
 }
 
 fn expect_writable(path: &Path) -> Result<()> {

@@ -42,9 +42,14 @@ impl fmt::Debug for TokenTable {
 /// # Errors
 /// As [`TokenTable::parse`].
 pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
+    Ok(numbered_rows(file)?.into_iter().map(|(_, token, user)| (token, user)).collect())
+}
+
+fn numbered_rows(file: &[u8]) -> Result<Vec<(usize, String, User)>, FileError> {
     let mut rows = Vec::new();
     for (line, number) in config_file::text(file)?.lines().zip(1_usize..) {
-        rows.extend(row(line).map_err(|why| FileError(format!("line {number} {why}: write {FORM}")))?);
+        let row = row(line).map_err(|why| FileError(format!("line {number} {why}: write {FORM}")))?;
+        rows.extend(row.map(|(token, user)| (number, token, user)));
         if rows.len() > TOKENS_MAX {
             return Err(FileError(format!("line {number} is past the limit of {TOKENS_MAX} tokens: remove some")));
         }
@@ -52,25 +57,27 @@ pub fn rows(file: &[u8]) -> Result<Vec<(String, User)>, FileError> {
     Ok(rows)
 }
 
-/// Returns warnings about probable mistakes in the file. They name users, never tokens.
+/// Returns the mistakes of a file that can be read all the same. They name lines and users, never tokens.
 #[must_use]
-pub fn doubts(rows: &[(String, User)]) -> Vec<String> {
-    let (mut doubts, mut users) = (Vec::new(), HashMap::new());
-    if rows.is_empty() {
-        doubts.push("it has no token".to_owned());
-    }
-    for (token, user) in rows {
-        if let Some(before) = users.insert(hash_of(token), &user.name) {
-            doubts.push(format!("{before:?} and {:?} have the same token, and only the later line counts", user.name));
+pub fn mistakes(file: &[u8]) -> Vec<String> {
+    let (mut mistakes, mut seen) = (Vec::new(), HashMap::new());
+    for (number, token, User { name, groups, .. }) in numbered_rows(file).unwrap_or_default() {
+        if groups.iter().chain([&name]).any(|name| name.contains(['“', '”', '„'])) {
+            mistakes.push(format!("line {number} has curly quotes, which count as letters: use straight ones"));
         }
-        if user.groups.iter().chain([&user.name]).any(|name| name.contains(['“', '”', '„'])) {
-            doubts.push(format!(
-                "the line of {:?} has curly quotes, which count as letters: use straight ones",
-                user.name
+        if let Some((first, before)) = seen.insert(hash_of(&token), (number, name.clone())) {
+            mistakes.push(format!(
+                "lines {first} ({before:?}) and {number} ({name:?}) have the same token, and only the later one counts: remove one"
             ));
         }
     }
-    doubts
+    mistakes
+}
+
+/// Returns the [`mistakes`] of a file, or a warning that it has no token.
+#[must_use]
+pub fn doubts(file: &[u8]) -> Vec<String> {
+    if rows(file).is_ok_and(|rows| rows.is_empty()) { vec!["it has no token".to_owned()] } else { mistakes(file) }
 }
 
 /// Returns the file with hashes in place of its tokens, so that reading it does not allow logging in.

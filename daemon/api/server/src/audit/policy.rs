@@ -9,6 +9,9 @@ use hanse_api_authn::config_file::{self, FileError};
 use hanse_api_authn::user::User;
 use hanse_api_http::request::ResourcePath;
 
+/// The verbs of resources, and then the further methods of other paths.
+const VERBS: &str = "get list watch create update patch delete deletecollection post put head options";
+
 /// A validated audit policy.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -89,6 +92,24 @@ impl Policy {
             rule.check().map_err(|why| FileError(format!("rules[{index}].{why}")))?;
         }
         Ok(policy)
+    }
+
+    /// Returns a warning for each verb and resource that no request can have. Kubernetes accepts such a policy.
+    #[must_use]
+    pub fn doubts(&self) -> Vec<String> {
+        let mut doubts = Vec::new();
+        for (index, rule) in self.rules.iter().enumerate() {
+            for verb in rule.verbs.iter().filter(|verb| VERBS.split(' ').all(|known| known != *verb)) {
+                doubts.push(format!("rules[{index}].verbs: {verb:?} never matches: write one of {VERBS}"));
+            }
+            let resources = rule.resources.iter().flat_map(|entry| &entry.resources);
+            for resource in resources.filter(|resource| resource.contains(char::is_uppercase)) {
+                doubts.push(format!(
+                    "rules[{index}].resources: {resource:?} never matches: write the plural in lower case"
+                ));
+            }
+        }
+        doubts
     }
 
     /// `None` for a request that is not logged.
