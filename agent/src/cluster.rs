@@ -37,9 +37,9 @@ pub(crate) struct Cluster {
     pub(crate) state: watch::Sender<Option<Result<Client, String>>>,
 }
 
-/// Reads the contexts of a kubeconfig. Without a kubeconfig, returns the cluster that the agent runs in, under the
-/// agent's name.
-pub(crate) fn read(kubeconfig: Option<&Path>, agent: &str) -> Result<Clusters, AgentError> {
+/// Reads the wanted contexts of a kubeconfig, or all if none is wanted. Without a kubeconfig, returns the cluster that
+/// the agent runs in, under the agent's name.
+pub(crate) fn read(kubeconfig: Option<&Path>, wanted: &[String], agent: &str) -> Result<Clusters, AgentError> {
     let cluster = |source| Cluster { source, state: watch::Sender::new(None) };
     let Some(path) = kubeconfig else {
         let outside = AgentError::Kubeconfig("this is no pod: name the clusters with --kubeconfig FILE".to_owned());
@@ -47,7 +47,11 @@ pub(crate) fn read(kubeconfig: Option<&Path>, agent: &str) -> Result<Clusters, A
     };
     let wrong = |why: String| AgentError::Kubeconfig(format!("{}: {why}", path.display()));
     let mut clusters = Clusters::new();
-    for context in load(path).map_err(wrong)?.contexts {
+    let contexts = load(path).map_err(wrong)?.contexts;
+    if let Some(missing) = wanted.iter().find(|name| contexts.iter().all(|context| context.name != **name)) {
+        return Err(wrong(format!("it has no context {missing:?}: see `kubectl config get-contexts`")));
+    }
+    for context in contexts.into_iter().filter(|context| wanted.is_empty() || wanted.contains(&context.name)) {
         let name = workspace_name(&context.name);
         if name.is_empty()
             || clusters.insert(name.clone(), cluster(Some((path.to_owned(), context.name.clone())))).is_some()
@@ -113,8 +117,20 @@ impl Cluster {
         }
     }
 
-    /// Requests the version as an impersonated user, which verifies the credentials. Then verifies that impersonation
-    /// takes effect.
+    /// The name of its context; `None` for the cluster that the agent runs in.
+    pub(crate) fn context(&self) -> Option<&str> {
+        self.source.as_ref().map(|(_, context)| &**context)
+    }
+
+    /// Returns the version, and the ClusterRoleBindings that a start would create. Changes nothing.
+    pub(crate) async fn examine(&self) -> Result<(String, Vec<String>), String> {
+        let client = within(CONNECT_PATIENCE, self.connect()).await?;
+        let version = verify(&client).await?;
+        let roles = within(CONNECT_PATIENCE, unbound(&client)).await?;
+        Ok((version, roles.iter().map(|role| format!("{PREFIX}{role}")).collect()))
+    }
+
+    /// Verifies the cluster, and creates its bindings when it begins to respond.
     async fn probe(&self, kept: &mut Option<Client>, name: &str) -> Result<(Client, String), String> {
         let soon = SystemTime::now() + 2 * PROBE_INTERVAL;
         let client =
@@ -123,16 +139,14 @@ impl Cluster {
                 None => within(CONNECT_PATIENCE, self.connect()).await?,
             };
         *kept = Some(client.clone());
-        let request = impersonation::as_probe(Request::get("/version")).body(Vec::new()).map_err(explained)?;
-        let version: Value = within(PROBE_PATIENCE, async { client.request(request).await.map_err(said) }).await?;
-        within(PROBE_PATIENCE, impersonation::prove(&client, said)).await?;
+        let version = verify(&client).await?;
         let is_new = !matches!(*self.state.borrow(), Some(Ok(_)));
         if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name)).await {
             tracing::warn!(
                 "{name}: grants count only where the cluster binds hanse:view, hanse:edit and hanse:admin: {why}"
             );
         }
-        Ok((client, version["gitVersion"].as_str().unwrap_or("unknown").chars().take(TEXT_CHARS_MAX).collect()))
+        Ok((client, version))
     }
 
     /// A client with the agent's own rights.
@@ -159,17 +173,35 @@ impl Cluster {
     }
 }
 
+/// Requests the version as an impersonated user, which verifies the credentials. Then verifies that impersonation takes
+/// effect. Returns the version.
+async fn verify(client: &Client) -> Result<String, String> {
+    let request = impersonation::as_probe(Request::get("/version")).body(Vec::new()).map_err(explained)?;
+    let version: Value = within(PROBE_PATIENCE, async { client.request(request).await.map_err(said) }).await?;
+    within(PROBE_PATIENCE, impersonation::prove(client, said)).await?;
+    Ok(version["gitVersion"].as_str().unwrap_or("unknown").chars().take(TEXT_CHARS_MAX).collect())
+}
+
+/// Those of the roles `view`, `edit` and `admin` whose ClusterRoleBinding is missing.
+async fn unbound(client: &Client) -> Result<Vec<&'static str>, String> {
+    let mut roles = Vec::new();
+    for role in ROLES.into_iter().take(3) {
+        if get(client, &format!("{BINDINGS}/{PREFIX}{role}")).await?.is_none() {
+            roles.push(role);
+        }
+    }
+    Ok(roles)
+}
+
 /// Creates the three ClusterRoleBindings if they are missing. Never changes an existing one.
 async fn bind(client: &Client, cluster: &str) -> Result<(), String> {
-    for role in &ROLES[..3] {
+    for role in unbound(client).await? {
         let name = format!("{PREFIX}{role}");
-        if get(client, &format!("{BINDINGS}/{name}")).await?.is_none() {
-            let binding = json!({
-                "metadata": {"name": name}, "subjects": [{"kind": "Group", "name": name}], "roleRef": {"kind": "ClusterRole", "name": role},
-            });
-            write(client, Request::post(BINDINGS).header("content-type", "application/json"), &binding).await?;
-            tracing::info!("{cluster}: created the ClusterRoleBinding {name}");
-        }
+        let binding = json!({
+            "metadata": {"name": name}, "subjects": [{"kind": "Group", "name": name}], "roleRef": {"kind": "ClusterRole", "name": role},
+        });
+        write(client, Request::post(BINDINGS).header("content-type", "application/json"), &binding).await?;
+        tracing::info!("{cluster}: created the ClusterRoleBinding {name}");
     }
     Ok(())
 }

@@ -8,10 +8,11 @@
 //! request in flight.
 //!
 //! Reading order: [`error`], [`invitation`], `cluster`, `impersonation`, [`transport`], `self_signed`, `proxy`,
-//! [`identity`], `dial`, `link`, [`run`].
+//! [`identity`], `dial`, `link`, [`run`], [`dry_run`].
 
 mod cluster;
 mod dial;
+pub mod dry_run;
 pub mod error;
 pub mod identity;
 mod impersonation;

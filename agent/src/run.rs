@@ -28,6 +28,8 @@ const JOIN_PAUSE: Duration = Duration::from_millis(200);
 pub struct Options {
     /// `None` for the cluster that the agent runs in.
     pub kubeconfig: Option<PathBuf>,
+    /// The contexts of that kubeconfig to offer; empty for all.
+    pub contexts: Vec<String>,
     /// The storage location of the agent's identity.
     pub store: Store,
     /// Replaces a stored identity that joined with a different invitation.
@@ -48,8 +50,8 @@ pub async fn run<E: From<AgentError>>(
     options: Options,
     invite: impl FnOnce() -> Result<Invitation, E>,
 ) -> Result<Infallible, E> {
-    let Options { kubeconfig, store, invitation, under, servers, renew_every } = options;
-    let stored = store.load(&cluster::read(kubeconfig.as_deref(), "")?).await?;
+    let Options { kubeconfig, contexts, store, invitation, under, servers, renew_every } = options;
+    let stored = store.load(&cluster::read(kubeconfig.as_deref(), &contexts, "")?).await?;
     let identity = match (stored, invitation) {
         (Some(stored), None) if stored.certificate.is_some() => stored,
         (Some(stored), Some(given)) if stored.invitation.secret == given.secret => stored,
@@ -61,7 +63,7 @@ pub async fn run<E: From<AgentError>>(
             .error(format!("it is for {}, not for {under}: give another --identity or --token", invited.under))
             .into());
     }
-    let clusters = Arc::new(cluster::read(kubeconfig.as_deref(), &invited.name)?);
+    let clusters = Arc::new(cluster::read(kubeconfig.as_deref(), &contexts, &invited.name)?);
     let mut agent = Agent { identity, store, servers, clusters: Arc::clone(&clusters), told: BTreeMap::new() };
     if agent.identity.certificate.is_none() {
         agent.join().await?;

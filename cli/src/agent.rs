@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use hanse_agent::dry_run::{self, Plan};
 use hanse_agent::identity::Store;
 use hanse_agent::invitation::{Invitation, secret};
 use hanse_agent::run::{Options, run};
@@ -16,6 +17,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped, unless};
 use crate::members::duration;
+use crate::output::{self, one_line};
+use crate::table;
 use crate::workspace_path::{join, resolve};
 
 const TOKEN_LIFE: Duration = Duration::from_secs(15 * 60);
@@ -26,6 +29,7 @@ const TOKEN_LIFE_MAX: Duration = Duration::from_secs(24 * 3_600);
     args_conflicts_with_subcommands = true,
     after_help = "Examples:
   hanse agent --kubeconfig clusters.yaml --under root:clusters
+  hanse agent --kubeconfig ~/.kube/config --context staging --dry-run
   hanse agent invite bastion --under root:clusters >token
   HANSE_AGENT_TOKEN=$(cat token) hanse agent --kubeconfig clusters.yaml"
 )]
@@ -35,6 +39,12 @@ pub(crate) struct Agent {
     /// The clusters: each context becomes a workspace [default: the cluster that the agent runs in]
     #[arg(long, value_name = "FILE")]
     kubeconfig: Option<PathBuf>,
+    /// Only this context of the kubeconfig; may be repeated [default: all]
+    #[arg(long = "context", value_name = "NAME", requires = "kubeconfig")]
+    contexts: Vec<String>,
+    /// Only show the workspaces that it would offer, and the bindings that it would create in the clusters
+    #[arg(long)]
+    dry_run: bool,
     /// The parent of their workspaces. Without a token, the agent invites itself there as the user of $KUBECONFIG
     #[arg(long, value_name = "WORKSPACE")]
     under: Option<String>,
@@ -80,7 +90,9 @@ struct Invite {
 
 impl Agent {
     pub(crate) fn run(&self, as_json: bool) -> Result<String, ClientError> {
-        let Some(Verb::Invite(invite)) = &self.verb else { return self.serve().map(|()| String::new()) };
+        let Some(Verb::Invite(invite)) = &self.verb else {
+            return if self.dry_run { self.plans(as_json) } else { self.serve().map(|()| String::new()) };
+        };
         let invitation = invite.store(|_| Ok(()))?;
         if as_json {
             return Ok(format!(
@@ -95,6 +107,35 @@ impl Agent {
         Ok(format!("{}\n", invitation.token()))
     }
 
+    /// Fails after the table if the agent could not use a cluster.
+    fn plans(&self, as_json: bool) -> Result<String, ClientError> {
+        let invitation = self.token.as_deref().map(Invitation::parse).transpose()?;
+        let name = invitation.as_ref().map_or(&self.name, |invitation| &invitation.name);
+        let under = invitation.as_ref().map(|invitation| &invitation.under).or(self.under.as_ref());
+        let runtime = tokio::runtime::Runtime::new().map_err(|error| ClientError::Refused(error.to_string()))?;
+        let plans = runtime.block_on(Box::pin(dry_run::plans(self.kubeconfig.as_deref(), &self.contexts, name)));
+        // A credential plugin may hang.
+        runtime.shutdown_background();
+        let plans = plans?;
+        let row = |plan: &Plan| {
+            let workspace = under.map_or_else(|| plan.name.clone(), |under| format!("{under}:{}", plan.name));
+            let cells =
+                [workspace, plan.context.clone().unwrap_or_default(), plan.version.clone(), plan.bindings.join(",")];
+            cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).to_vec()
+        };
+        let shown = match as_json {
+            true => output::json_text(&format!("{:#}\n", json!({"under": under, "items": plans}))).into_owned(),
+            false => table::render(
+                &["WORKSPACE", "CONTEXT", "VERSION", "NEW-BINDINGS"],
+                &Vec::from_iter(plans.iter().map(row)),
+            ),
+        };
+        let problems =
+            plans.iter().filter_map(|plan| Some(format!("{}: {}", plan.name, one_line(plan.problem.as_ref()?))));
+        let problems = Vec::from_iter(problems).join("\nhanse: ");
+        if problems.is_empty() { Ok(shown) } else { output::show(&shown).and(Err(ClientError::Refused(problems))) }
+    }
+
     fn serve(&self) -> Result<(), ClientError> {
         let log = tracing_subscriber::fmt().with_env_filter("hanse_agent=info").with_target(false);
         log.with_writer(std::io::stderr).with_ansi(std::io::stderr().is_terminal()).init();
@@ -103,6 +144,7 @@ impl Agent {
         setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap_or_default();
         let options = Options {
             kubeconfig: self.kubeconfig.clone(),
+            contexts: self.contexts.clone(),
             store: self
                 .identity
                 .strip_prefix("secret:")

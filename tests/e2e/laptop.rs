@@ -4,10 +4,13 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 
 use anyhow::{Result, ensure};
+use hanse_tests::agent::Agent;
 use hanse_tests::binary::binary;
+use hanse_tests::cluster::Clusters;
 use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 
+use crate::runtime;
 use crate::shell::{Shell, Step, fails, works};
 
 /// `config FILE CLUSTER USER` writes a kubeconfig for `eu` by hand, from fields in YAML.
@@ -82,6 +85,23 @@ const PIPELINES: &[Step] = &[
     fails("hanse kubeconfig --service-account deploy --kubeconfig ann", &["forbidden"]),
 ];
 
+/// An agent runs with the context `prod` of the file `clusters`.
+const MOUNTS: &[Step] = &[
+    fails(
+        "hanse agent --kubeconfig clusters --under root --dry-run",
+        &["root:fronted", "root:prod", "v1.2.3", "root:spare", "fronted: it ignores impersonation"],
+    ),
+    works(
+        "hanse agent --kubeconfig clusters --context spare --dry-run -o yaml; ! test -e hanse-agent.json",
+        &["name: spare"],
+    ),
+    fails("hanse agent --kubeconfig clusters --context other --dry-run", &[r#"no context "other""#]),
+    works(
+        "await kubectl get ws prod; kubectl get clustermounts -o jsonpath='<{.items[*].metadata.name}>'",
+        &["<prod>"],
+    ),
+];
+
 /// `eu` is dead.
 const WITHOUT_EU: &[Step] = &[
     works(
@@ -134,10 +154,15 @@ fn one_kubeconfig_serves_a_user_and_outlives_its_region() -> Result<()> {
     needs::programs(&["kubectl"])?;
     let mut federation = Federation::up("eu,us", 1)?;
     let first = format!("PATH='{}':$PATH{FUNCTIONS}", binary("")?.display());
-    let shell = Shell::new(&federation, &[])?.beginning_with(first);
+    let runtime = runtime()?;
+    let clusters = runtime.block_on(async { Clusters::start() })?;
+    let contexts = clusters.kubeconfig(&["fronted", "prod", "spare"]);
+    let _agent = Agent::start(&federation, "a", &contexts, &["--context", "prod"])?;
+    let shell = Shell::new(&federation, &[("clusters", &contexts)])?.beginning_with(first);
     shell.run_all(REGIONS)?;
     shell.run_all(WORKSPACES)?;
     shell.run_all(PIPELINES)?;
+    shell.run_all(MOUNTS)?;
     let written = type_at_a_dying_region(&shell, &federation, "hanse ws create twice")?;
     ensure!(written.contains("may have been made") && !written.contains("using region"), "{written}");
     let read = type_at_a_dying_region(&shell, &federation, "hanse ws tree")?;
