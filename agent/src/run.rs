@@ -18,6 +18,10 @@ use crate::identity::{Identity, Store};
 use crate::invitation::Invitation;
 use crate::link::{self, Shared};
 
+/// The agent binds no group to `cluster-admin`: that is for a cluster's owner to decide.
+pub const CLUSTER_ADMIN_ADVICE: &str = "in a mounted cluster, cluster-admin gives no more than admin (no nodes, new \
+    namespaces or CRDs) until its owner types there: kubectl create clusterrolebinding hanse:cluster-admin \
+    --clusterrole cluster-admin --group hanse:cluster-admin";
 /// The delay after a registration that failed or had a cluster refused.
 const RETRY: Duration = Duration::from_secs(10);
 /// A new invitation takes a moment to reach the other regions.
@@ -68,6 +72,7 @@ pub async fn run<E: From<AgentError>>(
     if agent.identity.certificate.is_none() {
         agent.join().await?;
     }
+    tracing::info!("{CLUSTER_ADMIN_ADVICE}");
     let unknown = Health { problem: Some("its agent has not reached it yet".to_owned()), ..Health::default() };
     let report = watch::Sender::new(clusters.keys().map(|name| (name.clone(), unknown.clone())).collect());
     let observed = async { Ok(join_all(clusters.iter().map(|(name, cluster)| cluster.observe(name, &report))).await) };

@@ -1,10 +1,14 @@
 //! `hanse grant` and `hanse revoke`: a role together with access to the workspace, as ordinary bindings.
 
+use std::io::Write;
+
 use clap::Args;
+use hanse_agent::run::CLUSTER_ADMIN_ADVICE;
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped, unless};
+use crate::output::one_line;
 use crate::workspace_path::{mounted, resolve};
 
 pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
@@ -47,7 +51,9 @@ impl Grant {
 
     /// Creates the bindings. Idempotent.
     pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
-        let (path, bindings) = self.bindings()?;
+        let path = resolve(&self.kube, &self.workspace)?;
+        let mount = self.mounted(&path)?;
+        let bindings = self.bindings(mount.as_ref().unwrap_or(&path))?;
         self.expect_role(&path)?;
         // A dry run of the second binding comes first, so that a user who may create only the first does not leave it
         // behind.
@@ -64,12 +70,17 @@ impl Grant {
                 }
             }
         }
+        if let Some(warning) = mount.and_then(|_| self.warning_of_mount()) {
+            drop(writeln!(std::io::stderr(), "Warning: {}", one_line(&warning)));
+        }
         Ok(self.told("has", &path, as_json))
     }
 
     /// Deletes the bindings that [`Grant::grant`] created.
     pub(crate) fn revoke(&self, as_json: bool) -> Result<String, ClientError> {
-        let (path, bindings) = self.bindings()?;
+        let path = resolve(&self.kube, &self.workspace)?;
+        let mount = self.mounted(&path)?;
+        let bindings = self.bindings(mount.as_ref().unwrap_or(&path))?;
         let mut deleted = Vec::new();
         for binding in &bindings {
             deleted.extend(unless("NotFound", self.kube.delete(&binding.path()))?);
@@ -90,12 +101,24 @@ impl Grant {
         Ok(self.told("no longer has", &path, as_json))
     }
 
-    /// Returns the workspace's path, the binding of the role, and a binding for access. Each grant has its own access
-    /// binding, so that it can be revoked independently.
-    fn bindings(&self) -> Result<(String, [Binding; 2]), ClientError> {
+    /// Says what a role means in a mounted cluster, where that differs from what its name suggests.
+    fn warning_of_mount(&self) -> Option<String> {
+        let everywhere = format!(
+            "{} may run pods and read Secrets in every namespace, kube-system included, and so take over the cluster; \
+             for one namespace, grant {ACCESS}, and bind the user hanse:NAME there with kubectl",
+            self.subject
+        );
+        match &*self.role {
+            "edit" | "admin" => Some(everywhere),
+            "cluster-admin" => Some(CLUSTER_ADMIN_ADVICE.to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Returns the binding of the role, and a binding for access, in the workspace of this path or id. Each grant has its
+    /// own access binding, so that it can be revoked independently.
+    fn bindings(&self, holder: &str) -> Result<[Binding; 2], ClientError> {
         let subject = subject(&self.subject)?;
-        let path = resolve(&self.kube, &self.workspace)?;
-        let holder = self.mounted(&path)?.unwrap_or_else(|| path.clone());
         // An object name may contain neither `/` nor `%`.
         let name = escaped(&format!("{}:{}", self.role, self.subject)).replace('%', "=");
         let binding = |collection: &str, name: String, role: &str| Binding {
@@ -106,11 +129,10 @@ impl Grant {
             Some(namespace) => (format!("namespaces/{namespace}/rolebindings"), format!("-{namespace}")),
             None => ("clusterrolebindings".to_owned(), String::new()),
         };
-        let bindings = [
+        Ok([
             binding(&collection, format!("grant:{name}"), &self.role),
             binding("clusterrolebindings", format!("access{place}:{name}"), ACCESS),
-        ];
-        Ok((path, bindings))
+        ])
     }
 
     /// Returns the id of a mounted workspace, if the grant is possible there.

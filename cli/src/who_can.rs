@@ -7,7 +7,7 @@ use crate::kube::discovery::{self, Resource};
 use crate::kube::{Kube, escaped};
 use crate::output::Form;
 use crate::table;
-use crate::workspace_path::resolve;
+use crate::workspace_path::{mounted, resolve};
 
 #[derive(Debug, Args)]
 pub(crate) struct WhoCan {
@@ -31,6 +31,15 @@ pub(crate) struct WhoCan {
 impl WhoCan {
     pub(crate) fn run(&self, form: Form) -> Result<String, ClientError> {
         let path = resolve(&self.kube, &self.workspace)?;
+        if self.verb != "access"
+            && let Some(id) = mounted(&self.kube, &path)?
+        {
+            return Err(ClientError::Refused(format!(
+                "{path} is a mounted cluster, which decides by its own bindings: its owner can type `kubectl auth can-i \
+                 --as hanse:NAME --as-group hanse:ROLE` there; `hanse who-can access / -w :{path}` shows who may enter \
+                 it, and `-w :{id}` asks about Hanse's own objects"
+            )));
+        }
         let mut query = vec![("verb", self.verb.clone()), ("namespace", self.namespace.clone().unwrap_or_default())];
         let mut is_namespaced = false;
         if self.resource.starts_with('/') {

@@ -100,6 +100,15 @@ const MOUNTS: &[Step] = &[
         "await kubectl get ws prod; kubectl get clustermounts -o jsonpath='<{.items[*].metadata.name}>'",
         &["<prod>"],
     ),
+    fails("hanse who-can list nodes -w prod", &["decides by its own bindings"]),
+    works(
+        "for role in view edit cluster-admin; do hanse grant ann $role prod; done; hanse who-can access / -w prod",
+        &["role view in root:prod\nWarning: ann may run pods", "--group hanse:cluster-admin", " ann "],
+    ),
+    fails(
+        "hanse ws ls prod || hanse kubeconfig --service-account a -w prod",
+        &["has no workspaces", "tokens do not pass"],
+    ),
 ];
 
 /// `eu` is dead.
