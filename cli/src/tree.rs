@@ -41,6 +41,9 @@ struct Node {
     /// Whether it is unavailable because the daemon does not reach its home. `phase` is the last that the home wrote.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     away: bool,
+    /// `mount`, or `user:NAME` for a home.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mark: Option<String>,
 }
 
 /// A workspace of one region.
@@ -129,7 +132,7 @@ impl Tree {
                 let conflict = if node.conflict { "NameConflict" } else { "" };
                 let name = if node.orphan { &format!("{} (orphan)", node.path) } else { &node.name };
                 vec![
-                    format!("{branch}{name}"),
+                    format!("{branch}{}", marked(name, node.mark.as_deref())),
                     node.home.clone(),
                     if node.away { "Unavailable".to_owned() } else { node.phase.clone() },
                     node.id.clone(),
@@ -169,6 +172,11 @@ impl Tree {
     }
 }
 
+/// A workspace's name in a table, with the mark of a mount or a home.
+pub(crate) fn marked(name: &str, mark: Option<&str>) -> String {
+    mark.map_or_else(|| name.to_owned(), |mark| format!("{name} ({mark})"))
+}
+
 /// Deeper levels are drawn at this one: no terminal is wider.
 const DRAWN_DEPTH_MAX: usize = 64;
 
@@ -188,6 +196,7 @@ mod tests {
             depth: parts.len() - 1,
             orphan: false,
             away: false,
+            mark: None,
         }
     }
 

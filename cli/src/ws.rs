@@ -17,6 +17,7 @@ use serde_json::json;
 use crate::client::{ClientError, read};
 use crate::kube::Kube;
 use crate::table;
+use crate::tree::marked;
 use crate::workspace_path::{join, resolve};
 use enter::Enter;
 
@@ -120,6 +121,8 @@ struct Entry {
     path: String,
     cluster: String,
     region: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mark: Option<String>,
 }
 
 impl Ws {
@@ -172,8 +175,15 @@ impl Mine {
         Ok(all)
     }
 
-    /// Replaces a leading logical cluster id in a path by that workspace's absolute path.
+    /// Replaces a leading logical cluster id or `user:NAME` in a path by that workspace's absolute path.
     fn canonical(&self, path: &str) -> String {
+        let in_home = |entry: &Entry| {
+            let rest = path.strip_prefix(entry.mark.as_ref().filter(|mark| mark.starts_with("user:"))?)?;
+            (rest.is_empty() || rest.starts_with(':')).then(|| format!("{}{rest}", entry.path))
+        };
+        if let Some(path) = self.items.iter().find_map(in_home) {
+            return path;
+        }
         let (first, rest) = path.split_at(path.find(':').unwrap_or(path.len()));
         format!("{}{rest}", self.items.iter().find(|entry| entry.cluster == first).map_or(first, |entry| &entry.path))
     }
@@ -191,9 +201,10 @@ fn tree(kube: &Kube, top: Option<&str>, as_json: bool) -> Result<String, ClientE
         return Ok(format!("{:#}\n", json!(mine)));
     }
     let (mut above, mut rows) = (Vec::<&str>::new(), Vec::new());
-    for Entry { path, cluster, region } in &mine.items {
+    for Entry { path, cluster, region, mark } in &mine.items {
         above.retain(|parent| below(path, parent).is_some());
         let name = above.last().and_then(|parent| below(path, parent)).unwrap_or(path);
+        let name = marked(name, mark.as_deref());
         rows.push(vec![format!("{}{name}", "  ".repeat(above.len())), region.clone(), cluster.clone()]);
         above.push(path);
     }

@@ -100,6 +100,7 @@ const MOUNTS: &[Step] = &[
         "await kubectl get ws prod; kubectl get clustermounts -o jsonpath='<{.items[*].metadata.name}>'",
         &["<prod>"],
     ),
+    works(r#"hanse ws ls; hanse ws tree; hanse tree --data-dir "$data""#, &["<mount>", "prod (mount)", "prod (mount)"]),
     fails("hanse who-can list nodes -w prod", &["decides by its own bindings"]),
     works(
         "for role in view edit cluster-admin; do hanse grant ann $role prod; done; hanse who-can access / -w prod",

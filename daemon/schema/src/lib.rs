@@ -85,3 +85,4 @@ pub mod selector;
 pub mod table;
 pub mod time;
 pub mod value;
+pub mod workspace_mark;

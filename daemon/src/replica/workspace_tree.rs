@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, GroupId, RegionName};
+use hanse_schema::workspace_mark;
 use hanse_store::state::{ROOT, State};
 use serde::Serialize;
 use serde_json::Value;
@@ -57,6 +58,9 @@ pub(crate) struct Node {
     /// Whether it is unavailable because this daemon does not reach its home.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) away: bool,
+    /// `mount`, or `user:NAME` for a home.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mark: Option<String>,
     /// Every region serves a mounted cluster, also while its home is away.
     #[serde(skip)]
     is_mount: bool,
@@ -175,6 +179,7 @@ fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -
         phase: phase.to_owned(),
         depth,
         away: false,
+        mark: workspace_mark::of(&content),
         is_mount: !content["spec"]["mount"].is_null(),
         path,
     }

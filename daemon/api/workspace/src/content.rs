@@ -9,6 +9,7 @@ use hanse_schema::kinds::by_kind;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::text;
+use hanse_schema::workspace_mark::OWNER_ANNOTATION;
 use hanse_store::budget::ANNOTATION_PREFIX;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
@@ -33,8 +34,6 @@ use hanse_api_verbs::namespace_defaults::{NamespaceTemplate, Plain, quoted};
 
 /// The finalizer of every Workspace, removed when its logical cluster is empty.
 pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
-/// The annotation that names a workspace's creator.
-pub(crate) const OWNER_ANNOTATION: &str = "experimental.tenancy.kcp.io/owner";
 /// The annotation of a restored workspace: the logical cluster and name of the original.
 const RESTORED_ANNOTATION: &str = "hanse.dev/restored-from";
 const TYPE_ANNOTATION: &str = "internal.tenancy.kcp.io/type";

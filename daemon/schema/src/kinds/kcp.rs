@@ -7,7 +7,7 @@ use crate::export::condition;
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Kind, NameRule, Rules, Selectable, Subresource, Verb};
 use crate::types::{kcp, shard, workspace_authentication, workspace_type};
-use crate::{default, validate};
+use crate::{default, validate, workspace_mark};
 
 pub(super) fn logical_cluster() -> Kind {
     Kind {
@@ -65,7 +65,7 @@ pub(super) fn workspace() -> Kind {
         name_rule: NameRule::Workspace,
         columns: vec![
             name(),
-            column("Type", "Type of the workspace.", Cell::OptionalText(&["spec", "type", "name"])),
+            column("Type", "Type of the workspace, or the mark of a mount or a home.", Cell::Made(type_cell)),
             column("Region", "Region in which it lives.", Cell::OptionalText(&["metadata", "labels", "region"])),
             column("Phase", "How far its life has come.", Cell::OptionalText(&["status", "phase"])),
             column("URL", "Address of its API.", Cell::OptionalText(&["spec", "URL"])),
@@ -80,6 +80,11 @@ pub(super) fn workspace() -> Kind {
         },
         ..kcp_kind("Workspace", &kcp::WORKSPACE)
     }
+}
+
+fn type_cell(workspace: &Value, _now_ms: i64) -> Value {
+    workspace_mark::of(workspace)
+        .map_or_else(|| workspace["spec"]["type"]["name"].clone(), |mark| format!("<{mark}>").into())
 }
 
 pub(super) fn workspace_authentication() -> Kind {

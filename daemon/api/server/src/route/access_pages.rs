@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::value::items;
+use hanse_schema::workspace_mark;
 use hanse_store::state::State;
 use serde_json::json;
 
@@ -65,8 +66,14 @@ pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Quer
         found.truncate(limit);
     }
     found.sort_unstable();
-    page["items"] =
-        found.iter().map(|(path, id, group)| json!({"path": path, "cluster": id, "region": group})).collect();
+    let entry = |(path, id, group): &(String, ClusterId, &GroupId)| {
+        let mut entry = json!({"path": path, "cluster": id, "region": group});
+        if let Some(mark) = state.tree().get(id).and_then(|node| workspace_mark::of_json(&node.row.content.unpack())) {
+            entry["mark"] = mark.into();
+        }
+        entry
+    };
+    page["items"] = found.iter().map(entry).collect();
     Ok(json_page(page.to_string().into()))
 }
 
