@@ -1,5 +1,7 @@
 //! Resolves a workspace argument to its path, as kcp's kubectl plugin does.
 
+use serde_json::Value;
+
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped, unless};
 
@@ -7,16 +9,22 @@ pub(crate) const WORKSPACES: &str = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
 
 /// Resolves a workspace argument. `~` creates the home workspace if there is none.
 pub(crate) fn resolve(kube: &Kube, typed: &str) -> Result<String, ClientError> {
-    // A shell turns ~ into the home directory.
-    let directory = std::env::var("HOME").ok().filter(|home| home.starts_with('/'));
-    let joined = match typed.strip_prefix('~').or_else(|| typed.strip_prefix(directory.as_deref()?)) {
-        Some(below) => {
-            let home = kube.get(&format!("/clusters/root{WORKSPACES}/~"))?;
-            join(home["spec"]["cluster"].as_str(), &format!(".{below}"))
-        }
+    let joined = match below_home(typed) {
+        Some(below) => join(home(kube)?["spec"]["cluster"].as_str(), &format!(".{below}")),
         None => join(kube.context()?.server().1, typed),
     };
     joined.map_err(ClientError::Refused)
+}
+
+/// The rest of an argument that begins with `~`. A shell turns that into the home directory.
+pub(crate) fn below_home(typed: &str) -> Option<&str> {
+    let directory = std::env::var("HOME").ok().filter(|home| home.starts_with('/'));
+    typed.strip_prefix('~').or_else(|| typed.strip_prefix(directory.as_deref()?))
+}
+
+/// The Workspace of the user's home, which is created if there is none.
+pub(crate) fn home(kube: &Kube) -> Result<Value, ClientError> {
+    kube.get(&format!("/clusters/root{WORKSPACES}/~"))
 }
 
 /// The id of a mounted cluster's workspace; `None` for another workspace. The path of a mount leads to the cluster, and
@@ -39,13 +47,9 @@ pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String>
     for segment in rest.split(':') {
         match segment {
             "." if !path.is_empty() => {}
-            ".." if path.len() > 1 => drop(path.pop()),
-            ".." => return Err(format!("{} has no parent to go to: give a whole path, such as :root", path.concat())),
-            _ if !segment.is_empty()
-                && segment.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) =>
-            {
-                path.push(segment)
-            }
+            ".." if split(&path.join(":")).is_some() => drop(path.pop()),
+            ".." => return Err(format!("{} has no parent to go to: give a whole path, such as :root", path.join(":"))),
+            _ if is_segment(segment) || path.first() == Some(&"user") && is_of_user(segment) => path.push(segment),
             _ => {
                 return Err(format!(
                     "{typed:?} is no path of a workspace: write lower case letters, digits and '-', joined by ':'"
@@ -58,7 +62,16 @@ pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String>
 
 /// The parent and the name of a workspace. `None` for `root`, an id and a home, whose paths do not name a parent.
 pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
-    path.rsplit_once(':').filter(|(parent, _)| *parent != "user")
+    path.rsplit_once(':').filter(|(parent, name)| *parent != "user" && is_segment(name))
+}
+
+fn is_segment(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
+}
+
+/// Whether a part of a user's name can stand in a URL unescaped.
+fn is_of_user(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"@.+_-".contains(&byte))
 }
 
 #[cfg(test)]
@@ -75,6 +88,10 @@ mod tests {
             (":x1:b", Some("x1:b")),
             ("root:b", Some("root:b")),
             ("rooted", Some("root:a:rooted")),
+            ("user:oidc:Carol@example.com:b:..", Some("user:oidc:Carol@example.com")),
+            ("user:ann:..", None),
+            ("user:a/b", None),
+            ("b@c", None),
             ("..:..", None),
             (":.", None),
             ("", None),

@@ -70,6 +70,25 @@ const WORKSPACES: &[Step] = &[
     ),
 ];
 
+const HOMES: &[Step] = &[
+    works(
+        r#"config carol "$ca" "token: carol-token"; export KUBECONFIG=carol; hanse ws '~'; hanse ws create lab --region us --enter; hanse ws
+           hanse ws :user:oidc:carol@example.com:lab; kubectl create configmap a; hanse ws ..; hanse ws tree .; hanse ws delete lab"#,
+        &[
+            "is user:oidc:carol@example.com\n",
+            "example.com:lab\n",
+            "example.com:lab\n",
+            "example.com:lab\n",
+            "created",
+            "(user:oidc:carol@example.com)",
+            "  lab",
+            "is deleted",
+        ],
+    ),
+    works("hanse ws ls homes", &["<user:oidc:carol@example.com>"]),
+    fails("hanse ws :user:oidc:carol@example.com --kubeconfig ann", &["you may not enter it"]),
+];
+
 const PIPELINES: &[Step] = &[
     works(
         "hanse ws create ci --region us; hanse kubeconfig --service-account deploy --role edit -w ci >ci; hanse ws move ci --to :root:cd
@@ -171,6 +190,7 @@ fn one_kubeconfig_serves_a_user_and_outlives_its_region() -> Result<()> {
     let shell = Shell::new(&federation, &[("clusters", &contexts)])?.beginning_with(first);
     shell.run_all(REGIONS)?;
     shell.run_all(WORKSPACES)?;
+    shell.run_all(HOMES)?;
     shell.run_all(PIPELINES)?;
     shell.run_all(MOUNTS)?;
     let written = type_at_a_dying_region(&shell, &federation, "hanse ws create twice")?;

@@ -5,17 +5,20 @@ use std::io::IsTerminal;
 use std::path::Path;
 
 use clap::Args;
+use hanse_schema::workspace_mark;
 use hanse_usage::quoted;
 use serde_json::json;
 
 use crate::client::ClientError;
 use crate::kube::Kube;
-use crate::kubeconfig::{Context, regions};
+use crate::kubeconfig::{Context, extension, regions, set_extension};
 use crate::output;
-use crate::workspace_path::resolve;
+use crate::workspace_path::{below_home, home, join, resolve};
 
 const CURRENT: &str = "workspace.kcp.io/current";
 const PREVIOUS: &str = "workspace.kcp.io/previous";
+/// The extension of a cluster that names the user's home. The URL has the home's id, which every daemon understands.
+const HOME: &str = "hanse.dev/home";
 
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub(super) struct Enter {
@@ -64,6 +67,14 @@ fn destination(kube: &Kube, typed: &str) -> Result<Context, ClientError> {
     })?;
     let mut to = kube.reached()?;
     to.set_place(&place);
+    if below_home(typed).is_some() {
+        let home = home(kube)?;
+        set_extension(
+            &mut to.cluster,
+            HOME,
+            json!({"cluster": home["spec"]["cluster"], "path": workspace_mark::of(&home)}),
+        );
+    }
     // An older daemon lists no regions, and a user of one workspace may not ask. The known ones stay then.
     if let Some(Ok(all)) = to.has_authority().then(|| kube.regions()) {
         regions::note(&mut to.cluster, &all);
@@ -89,7 +100,15 @@ fn shown(context: &Context, as_json: bool) -> String {
     let server = context.cluster["server"].as_str().unwrap_or_default();
     match context.server().1 {
         path if as_json => format!("{:#}\n", json!({"path": path, "server": server})),
-        Some(path) => format!("the current workspace is {path}\n"),
+        Some(path) => format!("the current workspace is {}\n", named(context, path)),
         None => format!("the current server is {server}\n"),
     }
+}
+
+/// A path that begins with the id of the user's home, as `user:NAME`. Another path stays as it is.
+fn named(context: &Context, path: &str) -> String {
+    let (home, (first, rest)) =
+        (extension(&context.cluster, HOME), path.split_at(path.find(':').unwrap_or(path.len())));
+    let name = home["path"].as_str().filter(|name| home["cluster"] == first && join(None, name).is_ok());
+    format!("{}{rest}", name.unwrap_or(first))
 }

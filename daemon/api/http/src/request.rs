@@ -66,12 +66,17 @@ pub enum Target {
 pub struct ClusterText(String);
 
 impl ClusterText {
-    /// Checks the grammar: segments joined by `:`, or a `system:` name.
+    /// Checks the grammar: segments joined by `:`, or a `system:` name. After `user:`, the parts may be those of a
+    /// user's name, as far as a URL takes them unescaped.
     ///
     /// # Errors
     /// 400 with the rule.
     pub fn new(text: &str) -> Result<Self, ApiError> {
-        if text.len() <= CLUSTER_TEXT_BYTES_MAX && text.split(':').all(is_segment) {
+        let is_of_name = |part: &str| {
+            !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"@.+_-".contains(&byte))
+        };
+        let is_home = || text.strip_prefix("user:").is_some_and(|rest| rest.split(':').all(is_of_name));
+        if text.len() <= CLUSTER_TEXT_BYTES_MAX && (text.split(':').all(is_segment) || is_home()) {
             return Ok(Self(text.to_owned()));
         }
         let shown: String = text.chars().take(80).collect();

@@ -1,12 +1,15 @@
 //! Resolves the path segment after `/clusters/` to a logical cluster and its home.
 
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, GroupId, is_segment};
 use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
 use sha2::{Digest, Sha224};
 
 use crate::request::ClusterText;
 use crate::status::ApiError;
+
+/// The most parts of a user's name in a path. Each costs a hash.
+const NAME_PARTS_MAX: usize = 4;
 
 /// A logical cluster and its home group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,15 +37,21 @@ pub fn look(state: &State, text: &ClusterText) -> Option<ClusterLocation> {
     let cluster = match text.id() {
         Some(id) => id,
         None => match text.as_str().strip_prefix("user:") {
-            Some(rest) => {
-                let (user, below) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
-                state.resolve(&format!("{}{below}", unburied(state, &home_name(user))))?
-            }
+            Some(rest) => in_home(state, rest)?,
             None => state.resolve(text.as_str())?,
         },
     };
     let group = state.home_of(&cluster)?.clone();
     Some(ClusterLocation { cluster, group })
+}
+
+/// Resolves `NAME[:BELOW]`. A name can have colons, as `oidc:carol` has: the shortest one that has a home counts.
+fn in_home(state: &State, text: &str) -> Option<ClusterId> {
+    let ends = text.match_indices(':').map(|(at, _)| at).chain([text.len()]).take(NAME_PARTS_MAX);
+    let splits = ends.map(|end| text.split_at(end)).filter(|(_, below)| below.split(':').skip(1).all(is_segment));
+    let mut homes = splits.map(|(user, below)| (unburied(state, &home_name(user)), below));
+    let (home, below) = homes.find(|(home, _)| state.home_of(home).is_some())?;
+    state.resolve(&format!("{home}{below}"))
 }
 
 /// The logical cluster at the top of the tree.
