@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::output::{Form, lines};
 use crate::survival::{Standby, is_named, meaning};
-use crate::table::{age, fitted};
+use crate::table::{age, narrowed};
 
 /// The response to `{"request":"status"}`. Fields that a newer daemon adds are ignored; fields that an unreachable
 /// daemon lacks are shown as `-`.
@@ -61,6 +61,7 @@ struct Daemon {
     name: String,
     daemon: u64,
     site: Option<String>,
+    version: Option<String>,
     reachable: bool,
     error: Option<String>,
     role: Option<String>,
@@ -138,9 +139,9 @@ impl Status {
         if let Some(warning) = &self.warning {
             text.push_str(&format!("{warning}\n\n"));
         }
-        text.push_str(&fitted(form, &REGION_HEADERS, &["GROUP"], &regions));
+        text.push_str(&narrowed(form, &REGION_HEADERS, &["GROUP", "WRITES"], &[], &regions));
         text.push('\n');
-        text.push_str(&fitted(form, &headers, &DETAILS, &daemons));
+        text.push_str(&narrowed(form, &headers, &["READS"], &DETAILS, &daemons));
         if has_sites {
             text.push('\n');
             text.extend(self.regions.iter().map(Region::survival));
@@ -160,7 +161,7 @@ impl Status {
 
 const REGION_HEADERS: [&str; 8] = ["REGION", "GROUP", "STATE", "DAEMONS", "LEADER", "WORKSPACES", "FOUNDER", "WRITES"];
 const DETAILS: [&str; 7] = ["LOG", "COMMITTED", "SNAPSHOT", "REVISION", "TREE", "TREE-SIZE", "BEHIND"];
-const DAEMON_HEADERS: [&str; 15] = [
+const DAEMON_HEADERS: [&str; 16] = [
     "DAEMON",
     "ROLE",
     "TERM",
@@ -176,6 +177,7 @@ const DAEMON_HEADERS: [&str; 15] = [
     "MEMORY",
     "UPTIME",
     "READS",
+    "VERSION",
 ];
 
 impl Finding {
@@ -262,7 +264,15 @@ impl Daemon {
             self.rss_bytes.map_or_else(dash, |bytes| format!("{}Mi", bytes >> 20)),
             self.uptime_ms.map_or_else(dash, age),
             if self.reachable { format!("format {}", self.reads_format) } else { dash() },
+            self.release().map_or_else(dash, str::to_owned),
         ]
+    }
+
+    /// The programs of 0.2.0 report 0.1.0. Only their format tells them apart.
+    fn release(&self) -> Option<&str> {
+        self.version
+            .as_deref()
+            .map(|version| if (version, self.reads_format) == ("0.1.0", 3) { "0.2.0" } else { version })
     }
 }
 
@@ -299,6 +309,7 @@ mod tests {
             "name": name, "daemon": id, "reachable": true, "role": if leader == Some(id) { "leader" } else { "follower" },
             "leader": leader, "term": 2, "last_log": 120, "committed": 120, "applied": 119, "snapshot": null,
             "revision": 57, "uptime_ms": 130_000, "rss_bytes": 31 << 20, "workspaces": 4, "new_field": 1,
+            "version": "0.1.0", "reads_format": 3,
             "tree": {"digest": "0123456789abcdef", "workspaces": 9, "heads": [],
                 "lag": [{"group": "us", "behind": 0, "last_contact_ms": 10}, {"group": "ap", "behind": null, "last_contact_ms": 12_000}]},
             "links": [{"daemon": 2, "state": "connected", "rtt_us": 80}, {"daemon": 3, "state": "down", "rtt_us": null}],
@@ -318,7 +329,9 @@ mod tests {
         ]));
         assert!(status.is_degraded());
         assert_eq!(status.table(super::Form::Wide), EXPECTED);
-        assert!(status.table(super::Form::Table).lines().all(|line| line.len() <= 80));
+        let short = status.table(super::Form::Table);
+        assert!(short.lines().all(|line| line.len() <= 80));
+        assert!(short.contains("0.2.0") && !short.contains("format") && !short.contains("GROUP"), "{short}");
     }
 
     #[test]
@@ -363,9 +376,9 @@ REGION   GROUP   STATE         DAEMONS   LEADER   WORKSPACES   FOUNDER   WRITES
 eu       eu      ok            1/1       eu-1     4            yes       format 1
 ap       ap      unreachable   0/1       -        -                      -
 
-DAEMON   ROLE          TERM   LOG   COMMITTED   APPLIED   SNAPSHOT   REVISION   TREE       TREE-SIZE   BEHIND           LINKS   MEMORY   UPTIME   READS
-eu-1     leader        2      120   120         119       -          57         01234567   9           us:0,ap:?(12s)   1/2     31Mi     2m       format 1
-ap-1     unreachable   -      -     -           -         -          -          -          -           -                -       -        -        -
+DAEMON   ROLE          TERM   LOG   COMMITTED   APPLIED   SNAPSHOT   REVISION   TREE       TREE-SIZE   BEHIND           LINKS   MEMORY   UPTIME   READS      VERSION
+eu-1     leader        2      120   120         119       -          57         01234567   9           us:0,ap:?(12s)   1/2     31Mi     2m       format 3   0.2.0
+ap-1     unreachable   -      -     -           -         -          -          -          -           -                -       -        -        -          -
 
 region ap: no daemon answers
 daemon ap-1: no answer within 1 s

@@ -10,19 +10,30 @@ const PADDED_CHARS_MAX: usize = 512;
 /// Like [`render`], but drops the `optional` columns from a table wider than `WIDTH`, unless the output format is
 /// `wide`.
 pub(crate) fn fitted(form: Form, headers: &[&str], optional: &[&str], rows: &[Vec<String>]) -> String {
-    fn kept<T: Clone>(cells: &[T], headers: &[&str], optional: &[&str]) -> Vec<T> {
+    narrowed(form, headers, &[], optional, rows)
+}
+
+/// Like [`fitted`], but shows the `wide` columns only in that output format.
+pub(crate) fn narrowed(form: Form, headers: &[&str], wide: &[&str], optional: &[&str], rows: &[Vec<String>]) -> String {
+    fn kept<T: Clone>(cells: &[T], headers: &[&str], dropped: &[&str]) -> Vec<T> {
         cells
             .iter()
             .zip(headers)
-            .filter(|(_, header)| !optional.contains(header))
+            .filter(|(_, header)| !dropped.contains(header))
             .map(|(cell, _)| cell.clone())
             .collect()
     }
-    let whole = render(headers, rows);
-    if form == Form::Wide || whole.lines().all(|line| line.chars().count() <= WIDTH) {
-        return whole;
+    let without = |dropped: &[&str]| {
+        render(
+            &kept(headers, headers, dropped),
+            &rows.iter().map(|row| kept(row, headers, dropped)).collect::<Vec<_>>(),
+        )
+    };
+    if form == Form::Wide {
+        return render(headers, rows);
     }
-    render(&kept(headers, headers, optional), &rows.iter().map(|row| kept(row, headers, optional)).collect::<Vec<_>>())
+    let whole = without(wide);
+    if whole.lines().all(|line| line.chars().count() <= WIDTH) { whole } else { without(&[wide, optional].concat()) }
 }
 
 /// Lays rows out under their headers. The last column is not padded. Each row is one line, even if its cells contain
