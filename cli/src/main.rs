@@ -17,6 +17,7 @@ mod api;
 mod backup;
 mod client;
 mod completion;
+mod debug;
 mod distrust;
 mod evacuation;
 mod explain;
@@ -283,7 +284,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Drain { name, undo, patience } => {
             show(&members::drain(&client, name, *undo, patience, as_json)?)?;
         }
-        Command::Debug => show(&pretty(&client.ask(&json!({"request": "debug"}))?))?,
+        Command::Debug => show(&pretty(&debug::in_snake_case(client.ask(&json!({"request": "debug"}))?)))?,
         Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
