@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hanse_backup::reader::BackupError;
+use hanse_usage::{INSTALLED, STATE_DIRECTORY};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -24,7 +25,7 @@ pub(crate) struct Client {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClientError {
     /// The directory holds no admin socket.
-    #[error("there is no daemon in {path}: start a federation with `hansed up`, or say where it is with --data-dir DIR or --socket PATH", path = path.display())]
+    #[error("there is no daemon in {}: {}", path.display(), advice(path))]
     NoSocket {
         /// The directory.
         path: PathBuf,
@@ -308,6 +309,18 @@ impl Client {
             Err(rustix::io::Errno::ACCESS) if sockets.len() < 2 => Err(ClientError::Denied(first)),
             _ => Ok(sockets),
         }
+    }
+}
+
+/// The next step for a user who has found no daemon in a directory.
+fn advice(directory: &Path) -> &'static str {
+    if directory != Path::new(STATE_DIRECTORY) {
+        "this command works on a daemon's machine, and takes no kubeconfig: type it there, say where the daemon is with \
+         --data-dir DIR or --socket PATH, or start a federation with `hansed up`"
+    } else if Path::new(INSTALLED).exists() {
+        "start it with `systemctl start hansed`, and see `journalctl -u hansed`"
+    } else {
+        "set one up with `hansed init` or `hansed join`, or type this command on a daemon's machine"
     }
 }
 

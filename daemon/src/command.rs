@@ -9,6 +9,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 use hanse_base::clock::SystemClock;
 use hanse_base::random::SystemRandom;
+use hanse_usage::INSTALLED;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
@@ -19,7 +20,6 @@ use crate::replica::recover::RecoverArgs;
 use crate::run;
 use crate::setup::init::{InitArgs, init};
 use crate::setup::join::{AuthorityArgs, JoinArgs};
-use crate::setup::machine::INSTALLED;
 use crate::setup::restore::RestoreArgs;
 use crate::setup::up::UpArgs;
 use crate::setup::{join, restore, up};

@@ -92,6 +92,7 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
     })?;
     site.follow("docs/operate/service.md", |_, _| Ok(()))?;
     for (name, line, shown) in [
+        ("laptop", "hanse status 2>&1 || true", "`hansed init` or `hansed join`"),
         ("laptop", "systemctl start hansed; systemctl is-active hansed || true", "inactive"),
         (
             "laptop",

@@ -11,6 +11,8 @@ use clap::{Arg, Args, Command, Error};
 pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), env!("HANSE_SUFFIX"));
 /// The commit and its time; both are empty in a debug build or outside a Git checkout.
 pub const COMMIT: (&str, &str) = (env!("HANSE_COMMIT"), env!("HANSE_DATE"));
+/// The configuration of an installed daemon.
+pub const INSTALLED: &str = "/etc/hanse/hansed.toml";
 /// The directory in which an installed daemon keeps its data and its admin socket.
 pub const STATE_DIRECTORY: &str = "/var/lib/hanse";
 

@@ -14,7 +14,7 @@ use clap::Args;
 use hanse_api_authn::token_file;
 use hanse_base::id::{DaemonId, RegionName, is_segment};
 use hanse_sync::join::{JoinError, Target, call, root};
-use hanse_usage::quoted;
+use hanse_usage::{INSTALLED, quoted};
 use rcgen::{CertificateParams, KeyPair};
 
 use crate::config::{CERTIFICATE_LIFE, Config, group_of};
@@ -24,7 +24,7 @@ use crate::members::join::{self, JoinDetails, JoinGrant, JoinRefusal, JoinRespon
 use crate::members::join_token::Invitation;
 use crate::replica::lineage;
 use crate::setup::config_text::{self, Membership};
-use crate::setup::machine::{INSTALLED, Machine, MachineArgs};
+use crate::setup::machine::{Machine, MachineArgs};
 use crate::setup::up::parse_region;
 
 /// Flags of `hansed join`.

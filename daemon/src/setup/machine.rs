@@ -10,8 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use hanse_base::id::is_segment;
-use hanse_usage::STATE_DIRECTORY;
-use hanse_usage::quoted;
+use hanse_usage::{INSTALLED, STATE_DIRECTORY, quoted};
 use rustls_pki_types::ServerName;
 
 use crate::config::address::Address;
@@ -20,8 +19,6 @@ use crate::process::owner;
 use crate::replica::lineage;
 use crate::setup::prepare::{CONFIG_FILE, DEFAULT_PORT_BASE};
 
-/// The configuration of an installed daemon.
-pub(crate) const INSTALLED: &str = "/etc/hanse/hansed.toml";
 /// The directory beside the first daemon's configuration for files that belong to the administrator, not to the daemon.
 pub(super) const ADMIN: &str = "admin";
 /// The address that Debian's `/etc/hosts` assigns to the machine's own name.
