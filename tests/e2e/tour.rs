@@ -286,7 +286,12 @@ fn the_page_of_members_works_line_by_line() -> Result<()> {
     }
     let _place = walk("docs/operate/members.md", &federation, &places, None)?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
-    federation.stop()
+    federation.stop()?;
+    // The first daemons are no federation any more, and `hansed up` does not wait for them.
+    let mut up = Command::new("timeout");
+    let output = up.arg("120").arg(binary("hansed")?).args(["up", "--data-dir"]).arg(federation.path()).output()?;
+    ensure!(String::from_utf8_lossy(&output.stderr).ends_with("follow the advice above\n"), "{output:?}");
+    Ok(())
 }
 
 #[test]

@@ -2,9 +2,8 @@
 //! be repeated.
 
 use std::fs;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,7 @@ use clap::Args;
 use hanse_base::id::{DaemonId, RegionName};
 use hanse_base::random::{Random, SystemRandom};
 use hanse_usage::quoted;
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::config::{CERTIFICATE_LIFE, Config, DAEMON_ID_MAX};
@@ -22,6 +21,7 @@ use crate::keys::pki::{
     Authority, PUBLIC, SECRET, SHARD_ADMIN_GROUP, SHARD_ADMIN_USER, Subject, Tokens, exists, make_signing_key,
     read_file, write_file,
 };
+use crate::setup::admin_socket::ask;
 use crate::setup::config_text::{self, Membership};
 use crate::setup::kubeconfig::Kubeconfig;
 use crate::setup::machine::{ADMIN, Machine, MachineArgs};
@@ -147,19 +147,10 @@ pub(super) fn write_new(path: &Path, text: &str, mode: u32) -> Result<()> {
 
 /// Creates a join token, like `hanse token create --role voter --ttl 1h`.
 fn join_token(socket: &Path) -> Result<String> {
-    let ask = || -> Result<Value> {
-        let mut stream = UnixStream::connect(socket)?;
-        stream.set_read_timeout(Some(TOKEN_TIMEOUT))?;
-        writeln!(
-            stream,
-            "{}",
-            json!({"request": "grant", "role": "voter", "ttl_ms": hanse_store::token::TOKEN_MS_MAX})
-        )?;
-        Ok(serde_json::from_str(&BufReader::new(stream).lines().next().transpose()?.unwrap_or_default())?)
-    };
+    let request = json!({"request": "grant", "role": "voter", "ttl_ms": hanse_store::token::TOKEN_MS_MAX});
     let end = Instant::now() + TOKEN_TIMEOUT;
     loop {
-        let response = ask().unwrap_or_else(|error| json!({"error": error.to_string()}));
+        let response = ask(socket, &request, TOKEN_TIMEOUT).unwrap_or_else(|error| json!({"error": error.to_string()}));
         match response["token"].as_str() {
             Some(token) => return Ok(token.to_owned()),
             None if Instant::now() > end => {

@@ -17,13 +17,11 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::process::privacy;
 use crate::setup::machine::{parse_host, parse_name};
-use crate::setup::prepare::{
-    CONFIG_FILE, DEFAULT_PORT_BASE, Options, PrepareError, PreparedDirectory, check_regions, prepare,
-};
+use crate::setup::prepare::{DEFAULT_PORT_BASE, Options, PrepareError, PreparedDirectory, check_regions, prepare};
 use crate::setup::probe::Probe;
 use crate::setup::record::Standby;
 use crate::setup::supervise::Daemons;
-use crate::setup::{balancer, sites};
+use crate::setup::{balancer, joined, sites};
 
 /// Flags of `hansed up`.
 #[derive(Debug, Args)]
@@ -90,6 +88,9 @@ pub(crate) enum UpError {
         /// Its log.
         log: PathBuf,
     },
+    /// The members have changed, and the daemons of `hansed up` cannot serve alone.
+    #[error("{0}: follow the advice above")]
+    Hindered(String),
     /// A daemon did not become ready in time.
     #[error("daemon {name} is not ready after {seconds} s: {why}\n  see {log}", log = log.display())]
     Late {
@@ -129,11 +130,12 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
     }
     let probe = Probe::new(&std::fs::read(prepared.directory.join("pki/api-ca.crt"))?)?;
     let _balancers = balancer::start(&prepared.daemons, &probe).await?;
-    joined(&prepared).iter().for_each(say);
+    joined::advice(&prepared).iter().for_each(say);
     let mut stops = Stops::new()?;
     let mut daemons = Daemons::start(&std::env::current_exe()?, prepared.daemons.clone())?;
     let started = tokio::select! {
         ready = wait_ready(&mut daemons, &prepared, &probe) => ready.map(|()| true),
+        why = joined::hindrance(&prepared) => Err(UpError::Hindered(why)),
         name = stops.next() => { say(format_args!("{name}: ending before all daemons are ready")); Ok(false) }
     };
     if let Ok(true) = started {
@@ -146,23 +148,6 @@ pub(crate) async fn up(args: UpArgs) -> Result<(), UpError> {
         say("all daemons have ended");
     }
     started.map(|_| ())
-}
-
-/// A hint about daemons that have joined in this directory, which `hansed up` does not start. A region may lack a
-/// majority without them.
-fn joined(prepared: &PreparedDirectory) -> Option<String> {
-    let configs = std::fs::read_dir(&prepared.directory).ok()?.flatten().map(|entry| entry.path().join(CONFIG_FILE));
-    let others = configs.filter(|path| path.is_file() && !prepared.daemons.iter().any(|own| own.path == *path));
-    let commands: BTreeSet<_> =
-        others.map(|path| format!("  hansed run --config {}\n", quoted(path.as_ref()))).collect();
-    (!commands.is_empty()).then(|| {
-        format!(
-            "these daemons have joined, and `hansed up` does not start them; start those that are still members:\n{}\
-             if a first daemon was removed, start all with `hansed run`; to begin afresh, delete {}",
-            String::from_iter(commands),
-            prepared.directory.display()
-        )
-    })
 }
 
 /// Waits until every daemon is ready and can serve a request for `root`, except those that their region has left behind.
