@@ -300,6 +300,7 @@ impl Node {
         );
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.export_reconciler()));
+        work.spawn_boxed(Arc::clone(&self.api).record_providers(runner.stop.clone()));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.mount_reconciler()));
         let (federation, clock) = (Arc::clone(&self.federation), Arc::clone(&self.clock));

@@ -5,10 +5,11 @@
 //!
 //! This crate must not know the verbs, admission or routing: they depend on it.
 //!
-//! Reading order: `Context`, `services`, `annotations`, `refusal_warnings`, `metrics`, `traffic`.
+//! Reading order: `Context`, `services`, `annotations`, `refusal_warnings`, `metrics`, `traffic`, `provider_watches`.
 
 pub mod annotations;
 pub mod metrics;
+pub mod provider_watches;
 pub mod refusal_warnings;
 pub mod services;
 pub mod traffic;

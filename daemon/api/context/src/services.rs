@@ -9,6 +9,7 @@ use hanse_base::random::Random;
 use tokio::sync::watch;
 
 use crate::metrics::Metrics;
+use crate::provider_watches::ProviderWatches;
 use crate::traffic::Traffic;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
@@ -63,6 +64,8 @@ pub struct Services {
     pub metrics: Metrics,
     /// The recent requests and refusals of each workspace.
     pub traffic: Traffic,
+    /// The exports that providers watch on this daemon.
+    pub provider_watches: Arc<ProviderWatches>,
     /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
     /// rejected.
     pub closing: watch::Sender<bool>,

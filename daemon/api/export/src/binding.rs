@@ -8,16 +8,17 @@ use hanse_schema::crd::status::names_in;
 use hanse_schema::export::{BINDINGS, bound_export, bound_resources, condition, shown_name};
 use hanse_schema::metadata;
 use hanse_schema::value::text;
+use hanse_store::format::WITH_BINDING_WARNINGS;
 use hanse_store::key::Scope;
 use hanse_store::state::State;
 use hanse_store::txn::Precondition;
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Problem, listed};
+use super::changes::{CLAIMS_DECIDED, Changes, PROVIDER_WATCHING, Problem, listed};
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::dependency::Dependency;
 use super::offer::{Offer, Resource};
-use super::{claims, shortage};
+use super::{claims, presence, shortage};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
 use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
@@ -248,6 +249,11 @@ impl<'a> Party<'a> {
         }
         object["status"]["boundResources"] = listed(std::mem::take(&mut self.bound).into_values().collect());
         claims::compute_status(changes, object, offer.as_ref());
+        if changes.state.format() >= WITH_BINDING_WARNINGS {
+            let undecided = claims::undecided(object, offer.as_ref());
+            changes.set_condition(object, CLAIMS_DECIDED, undecided.as_ref());
+            changes.set_condition(object, PROVIDER_WATCHING, presence::problem(changes.state, export).as_ref());
+        }
         changes.set_path(object);
         set_label(object, EXPORT_LABEL, &hashed(export));
         if let Some((offer, own)) = offer.as_ref().zip(object["metadata"]["annotations"].as_object_mut()) {

@@ -28,6 +28,12 @@ use hanse_api_publication::excerpt::scope;
 const OPERATIONS_MAX: usize = 2_000;
 const BYTES_MAX: usize = 4 << 20;
 const MESSAGE_CHARACTERS_MAX: usize = 2_000;
+/// The condition of a binding that has a decision on each claim of its export.
+pub(super) const CLAIMS_DECIDED: &str = "PermissionClaimsDecided";
+/// The condition of a binding whose export a provider has lately watched in this group.
+pub(super) const PROVIDER_WATCHING: &str = "ProviderWatching";
+/// The conditions that can be false while everything is served.
+const WARNINGS: [&str; 3] = ["PermissionClaimsApplied", CLAIMS_DECIDED, PROVIDER_WATCHING];
 
 /// Reason and message of a condition that is false.
 pub(super) type Problem = (&'static str, String);
@@ -124,7 +130,7 @@ impl<'a> Changes<'a> {
         let mut new = json!({"type": kind, "status": status, "lastTransitionTime": since});
         if let Some((reason, message)) = problem {
             let message: String = message.chars().take(MESSAGE_CHARACTERS_MAX).collect();
-            let severity = if kind == "PermissionClaimsApplied" { "Warning" } else { "Error" };
+            let severity = if WARNINGS.contains(&kind) { "Warning" } else { "Error" };
             (new["severity"], new["reason"], new["message"]) = (json!(severity), json!(reason), json!(message));
         }
         let mut all: Vec<Value> = items(&object["status"]["conditions"])

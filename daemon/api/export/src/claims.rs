@@ -74,6 +74,15 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
     set_asked_places(binding, offer.map_or(&Value::Null, |offer| &*offer.object));
 }
 
+/// The warning for a binding that has neither accepted nor rejected some claims of its export.
+pub(super) fn undecided(binding: &Value, offer: Option<&Offer>) -> Option<Problem> {
+    let decisions: Vec<_> = PermissionClaim::all(binding).collect();
+    let open = offer?.claims().filter(|claim| !decisions.iter().any(|decision| decision.decides(claim)));
+    let names: Vec<String> = open.map(|claim| claim.name()).collect();
+    let advice = "the provider may need them; accept or reject them with `hanse api bind`";
+    (!names.is_empty()).then(|| ("UndecidedClaims", format!("undecided claims on {}: {advice}", names.join(", "))))
+}
+
 /// Returns the item of `status.appliedPermissionClaims` for an export's claim, if the binding accepts any of its verbs.
 fn applied(claim: &PermissionClaim<'_>, decisions: &[PermissionClaim<'_>]) -> Option<Value> {
     let decision =

@@ -10,7 +10,7 @@ use hanse_store::key::Key;
 pub(super) enum Dependency {
     /// One object, present or not.
     Object(Key),
-    /// The export `<logical cluster>:<name>`, with its schemas, its bound CRDs and their refusal.
+    /// The export `<logical cluster>:<name>`, with its schemas, its bound CRDs, their refusal, and its provider's presence.
     Export(String),
     /// Any export with this name, for a reference that does not resolve yet.
     ExportNamed(String),

@@ -19,7 +19,7 @@
 //! This crate must not know the verbs or routing: they call it.
 //!
 //! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage`, `shortage` and `transfer`, `claims`,
-//! `binding`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
+//! `presence`, `binding`, `events`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
 
 mod changes;
 mod dependency;
@@ -33,10 +33,12 @@ mod shortage;
 pub mod transfer;
 
 pub mod claims;
+pub mod presence;
 
 mod binding;
 pub mod defaults;
 mod endpoints;
+mod events;
 mod identity;
 pub mod maximum;
 pub mod review;

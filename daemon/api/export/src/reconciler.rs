@@ -29,6 +29,7 @@ use super::changes::Changes;
 use super::dependency::{Dependencies, Dependency};
 use super::endpoints::{PARTITION_SETS, PARTITIONS, SLICES};
 use super::offer::Offer;
+use super::presence::{self, Expiry};
 use super::shortage::{self, Shortage};
 use super::work::{KINDS, Work};
 use super::{claims, crd, endpoints};
@@ -55,7 +56,10 @@ pub struct ExportReconciler {
     services: Arc<Services>,
     /// The last revision whose events were processed; `None` before the initial scan.
     seen: Option<Revision>,
+    /// The group's format at the last scan. A binding's conditions depend on it.
+    format: u8,
     regions: Vec<(Value, String)>,
+    providers: Expiry,
     /// Exports of any region, as `<logical cluster>:<name>`, whose bound CRDs may be outdated.
     unserved: BTreeSet<String>,
     /// Exports, schemas and conversions that are stored but not in use, such as those from a provider's next home. No
@@ -99,7 +103,9 @@ impl ExportReconciler {
         Self {
             services,
             seen: None,
+            format: 0,
             regions: Vec::new(),
+            providers: Expiry::default(),
             unserved: BTreeSet::new(),
             unused: BTreeSet::new(),
             held_back: BTreeMap::new(),
@@ -167,6 +173,7 @@ impl ExportReconciler {
                 }
             }
         }
+        self.providers.check(&self.services).await?;
         let lacks_room = !self.refused.is_empty() || !self.postponed.is_empty();
         self.retry_at = lacks_room.then_some(self.retry_at.unwrap_or(Instant::now() + RETRY));
         Ok(self.due.is_empty() && self.unserved.is_empty())
@@ -201,6 +208,7 @@ impl ExportReconciler {
         let seen = self.seen.unwrap_or_default();
         let copies = copy::stored_as(EXPORTS);
         let mut scopes: Vec<_> = KINDS.into_iter().chain([&*copies]).map(|resource| scope(resource, None)).collect();
+        scopes.push(presence::scope());
         if scopes.iter().all(|scope| state.count(scope) == 0) {
             // The end of a move can free a bound CRD.
             scopes.extend((!self.kept.is_empty()).then(Transit::scope));
@@ -212,7 +220,9 @@ impl ExportReconciler {
 
     fn note(&mut self, state: &State) {
         match self.seen.replace(state.revision()).map(|seen| state.events_after(seen)) {
-            Some(Ok(events)) => events.for_each(|event| self.enqueue_for(state, event)),
+            Some(Ok(events)) if self.format == state.format() => {
+                events.for_each(|event| self.enqueue_for(state, event))
+            }
             _ => self.scan(state),
         }
         for key in std::mem::take(&mut self.unused).into_iter().filter(|key| state.get(key).is_some()) {
@@ -227,7 +237,7 @@ impl ExportReconciler {
     /// Enqueues everything.
     fn scan(&mut self, state: &State) {
         (self.dependencies, self.kept) = (Dependencies::default(), BTreeMap::new());
-        self.regions = endpoints::regions(state);
+        (self.format, self.regions) = (state.format(), endpoints::regions(state));
         self.unoffered = state.list(&crds_scope(), None).map(|(key, _)| key.clone()).collect();
         for all in [EXPORTS, &copy::stored_as(EXPORTS)].map(|resource| scope(resource, None)) {
             for (key, _) in state.list(&all, None) {
@@ -273,6 +283,9 @@ impl ExportReconciler {
                 let new = export.clone().filter(is_new);
                 self.unserved.extend(new);
                 self.exports.extend(export);
+            }
+            presence::RECORDS if event.kind != EventKind::Modified => {
+                self.exports.extend(presence::export_of(&event.object));
             }
             SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
                 for all in [SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
@@ -474,7 +487,7 @@ impl Reconciler for ExportReconciler {
             if !is_done {
                 return Ok(Wake::after(pause));
             }
-            let next = self.held_back.values().chain(&self.retry_at).min();
+            let next = self.held_back.values().chain(&self.retry_at).chain(&self.providers.check_at).min();
             let timeout = next.map(|at| at.saturating_duration_since(Instant::now()));
             Ok(Wake { pause, timeout, changes: Some(self.changes()), signal: None })
         })

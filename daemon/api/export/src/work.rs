@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::changes::Changes;
 use super::endpoints::{PARTITION_SETS, SLICES};
-use super::{binding, claims, defaults, endpoints, identity, unbinding};
+use super::{binding, claims, defaults, endpoints, events, identity, unbinding};
 use hanse_api_http::status::ApiError;
 use hanse_api_publication::excerpt::{EXPORTS, scope};
 
@@ -91,7 +91,12 @@ fn reconcile(changes: &mut Changes<'_>, keys: &BTreeSet<Key>) -> Result<(), ApiE
     }
     defaults::initialized(changes, &bindings)?;
     for object in bindings {
-        if metadata::is_deleting(&object) { unbinding::step(changes, object) } else { changes.put(BINDINGS, object) }?;
+        if metadata::is_deleting(&object) {
+            unbinding::step(changes, object)?;
+        } else {
+            events::record(changes, &object)?;
+            changes.put(BINDINGS, object)?;
+        }
     }
     for key in others {
         let Some(old) = changes.get(key.resource(), "", key.name()) else { continue };

@@ -129,6 +129,7 @@ impl Api {
             crds: CrdCache::default(),
             metrics: Metrics::default(),
             traffic: Traffic::default(),
+            provider_watches: Arc::default(),
             closing: watch::Sender::new(false),
             requests: AtomicUsize::new(0),
             watches: AtomicUsize::new(0),
@@ -445,6 +446,15 @@ impl Api {
     #[must_use]
     pub fn export_reconciler(&self) -> ExportReconciler {
         ExportReconciler::new(Arc::clone(&self.services))
+    }
+
+    /// Records in the group which exports providers watch on this daemon, until `stop` is set. Every daemon runs it.
+    pub async fn record_providers(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stop| *stop) => {}
+            () = hanse_api_export::presence::keep_renewed(&self.services) => {}
+        }
     }
 
     /// The lag of the copies of other groups' publications. Every daemon runs [`Lags::watch`] for each of those groups.

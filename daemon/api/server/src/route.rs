@@ -336,6 +336,9 @@ async fn serve_here(
     let mut response = hanse_api_verbs::respond(&call, body).await?;
     if let Some(watch_end) = watch_end {
         response = response.map(|body| watch_end.applied_to(body));
+        if let Some((provider, name)) = &request.export {
+            response = response.map(|body| body.holding(services.provider_watches.open(format!("{provider}:{name}"))));
+        }
     }
     response::warn(&mut response, deprecation.as_slice());
     Ok(response)

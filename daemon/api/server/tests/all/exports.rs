@@ -14,6 +14,7 @@ mod moving_consumer;
 mod provider;
 mod references;
 mod relocation;
+mod warnings;
 
 use hanse_schema::export::condition;
 use serde_json::{Value, json};

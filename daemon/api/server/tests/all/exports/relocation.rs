@@ -17,6 +17,7 @@ fn definitions(region: &Region) -> Vec<u64> {
 #[tokio::test(start_paused = true)]
 async fn a_binding_does_not_notice_that_its_provider_moves_and_moves_itself() {
     let all = bound(&json!([claim("configmaps", "get list")])).await;
+    all.iter().for_each(warnings::raise);
     all[1].decide(&json!([decided("configmaps", "get list", "Accepted")])).await;
     let conversion = json!({"metadata": schema("a", "Boat")["metadata"], "spec": {"conversions": [
         {"from": "v1", "to": "v2", "rules": [{"field": ".spec.port", "destination": ".spec.port"}]},
@@ -31,7 +32,8 @@ async fn a_binding_does_not_notice_that_its_provider_moves_and_moves_itself() {
 
     offer(&all, &all[1].id(GLOBEX).await, (1, 0));
     assert_eq!(drive(&all, async || rest(&all).await).await, None);
-    assert_eq!(all[0].binding("boats").await["status"], before["status"]);
+    let status = all[0].binding("boats").await["status"].to_string();
+    assert_eq!(status, before["status"].to_string().replace("in region us", "in region eu"));
     let (every, one) = all[0].virtual_workspace("boats").await;
     assert_eq!(field(&all[0].get_by("alice", &format!("{every}{ALL_BOATS}")).await.expect(200), "name"), ["cog"]);
     all[0].get_by("alice", &format!("{one}/api/v1/configmaps")).await.expect(200);
