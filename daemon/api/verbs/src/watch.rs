@@ -4,6 +4,7 @@
 //! state at the start ──► ADDED for existing objects (if requested) ──► bookmark that ends them
 //! Subscription ────────► each event's shared line, or a new one when an object enters or leaves the selection
 //! CRD ─────────────────► the end, when it changes or is deleted
+//! bindings ────────────► in a watch of CRDs: a placeholder, when they serve other kinds
 //! timer ───────────────► bookmarks, the end
 //! ```
 //! A stream holds only a subscription in the watch hub. A client that stops reading is sent nothing more, falls behind
@@ -11,6 +12,7 @@
 //!
 //! It holds no compiled CRD, which would escape the bound of their cache. It looks that up for each line that needs it.
 
+mod bound_kinds;
 mod consumers;
 mod crd;
 
@@ -22,7 +24,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::stream;
 use hanse_api_http::memory::{self, Held};
-use hanse_base::id::Revision;
+use hanse_base::id::{ClusterId, Revision};
 use hanse_base::net::BoxFuture;
 use hanse_schema::kinds::storage_kind;
 use hanse_schema::protobuf;
@@ -41,6 +43,7 @@ use crate::call::Call;
 use crate::get;
 use crate::response_format::ResponseFormat;
 use crate::selection::{Selection, is_across_consumers};
+use bound_kinds::BoundKinds;
 use consumers::Consumers;
 use crd::{Change, Crd};
 use hanse_api_context::metrics::WatchEnd;
@@ -117,10 +120,12 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
         Start::After(revision) => revision,
     };
     let subscription = call.home.hub().subscribe(scope, after);
+    let bound_kinds = selection.is_everything().then(|| BoundKinds::of(call, after)).flatten();
     let mut watch =
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
     watch.initial_memory = initial_memory;
     watch.crd = Crd::of(call);
+    watch.bound_kinds = bound_kinds;
     watch.consumers = is_across_consumers(call).then(|| Consumers::after(call.home, after.min(selected)));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
 }
@@ -304,6 +309,8 @@ struct Watch {
     crd: Option<Crd>,
     /// Only for a provider's watch over all consumers.
     consumers: Option<Consumers>,
+    /// Only for a watch of all CRDs of a logical cluster.
+    bound_kinds: Option<Box<BoundKinds>>,
     subscription: Subscription,
     initial: std::vec::IntoIter<(Key, Arc<Object>)>,
     initial_memory: Held,
@@ -325,6 +332,7 @@ struct Watch {
 enum WakeReason {
     Batch(Result<Batch, Compacted>),
     Crd(Result<Batch, Compacted>),
+    BoundKinds(ClusterId),
     Timer,
     End,
 }
@@ -338,6 +346,7 @@ impl Watch {
             lines,
             crd: None,
             consumers: None,
+            bound_kinds: None,
             subscription,
             initial: Vec::new().into_iter(),
             initial_memory: Held::default(),
@@ -401,6 +410,14 @@ impl Watch {
         self.bookmarks.map(|_| self.lines.bookmark(self.subscription.position(), false)).transpose()
     }
 
+    /// The lines that signal other bound kinds. They have a bookmark's revision, from which the client can resume.
+    fn placeholder(&mut self, cluster: &ClusterId) -> Result<Bytes, ApiError> {
+        let crd = bound_kinds::placeholder(&self.lines.services, cluster, self.subscription.position());
+        let added = self.lines.made(EventKind::Added.as_str(), &crd)?;
+        let deleted = self.lines.made(EventKind::Deleted.as_str(), &crd)?;
+        Ok([added, deleted].concat().into())
+    }
+
     fn redefined(&mut self) -> Option<Bytes> {
         self.end = WatchEnd::Redefined;
         None
@@ -441,11 +458,13 @@ impl Watch {
                 () = self.timer.as_mut() => WakeReason::Timer,
                 written = Crd::written(&mut self.crd) => WakeReason::Crd(written),
                 batch = self.subscription.next() => WakeReason::Batch(batch),
+                cluster = BoundKinds::changed(&mut self.bound_kinds) => WakeReason::BoundKinds(cluster),
             };
             let batch = match woken {
                 // The batch may hold objects written after the CRD changed.
                 WakeReason::Batch(Ok(_)) if self.crd_change() == Change::Redefined => return Ok(self.redefined()),
                 WakeReason::Batch(Ok(batch)) => batch,
+                WakeReason::BoundKinds(cluster) => return self.placeholder(&cluster).map(Some),
                 WakeReason::Crd(Ok(_)) => continue,
                 WakeReason::Crd(Err(_)) => return Ok(self.redefined()),
                 WakeReason::Batch(Err(compacted)) => return Err(self.too_old(compacted)),

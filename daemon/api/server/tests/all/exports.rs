@@ -5,6 +5,7 @@ mod budgets;
 mod claims;
 mod copies;
 mod costs;
+mod crd_watch;
 mod deletion;
 mod fair_copies;
 mod growth;
