@@ -15,6 +15,7 @@ mod moves;
 pub(crate) mod passage;
 mod provider;
 mod registration;
+mod self_review;
 pub(crate) mod token_user;
 mod watch_end;
 
@@ -72,6 +73,7 @@ pub(crate) async fn route(
     };
     let of_region;
     let cluster = match permit.target() {
+        RouteTarget::Host if self_review::is_asked(&authenticated) => None,
         RouteTarget::Host => return Err(ApiError::NoSuchPath),
         RouteTarget::Elsewhere(located) => {
             return Box::pin(forwarding::forward(services, authenticated, located)).await;

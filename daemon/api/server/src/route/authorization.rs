@@ -9,7 +9,7 @@ use hanse_schema::cause::quote;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Provider, ProviderTarget};
-use crate::route::{agent, mounted};
+use crate::route::{agent, mounted, self_review};
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{DENIED, NO_ENTRY, Rights};
 use hanse_api_authz::identity::lifecycle_of;
@@ -67,6 +67,9 @@ pub(crate) async fn authorize(
     authenticated: &mut AuthenticatedRequest<'_>,
 ) -> Result<Permit, ApiError> {
     let permit = decide(services, authenticated).await;
+    if permit.as_ref().is_err_and(|refusal| refusal.code() == 403) && self_review::redirect(authenticated)? {
+        return Ok(Permit::to(RouteTarget::Host));
+    }
     // For rejected discovery, kubectl shows only the warnings, not the message.
     if let Err(refusal) = &permit
         && refusal.code() == 403

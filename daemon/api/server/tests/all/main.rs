@@ -37,6 +37,7 @@ mod region_keys;
 mod regions;
 mod relocation;
 mod request_memory;
+mod self_review;
 mod serve;
 mod shards;
 mod tenants;

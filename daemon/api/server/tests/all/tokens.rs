@@ -313,8 +313,7 @@ async fn a_token_is_good_in_its_own_logical_cluster_only() {
     region.grant("", NAME, "cluster-admin").await;
     region.get_by(&own, "/api/v1/namespaces").await.expect(403);
     assert_eq!(region.review(&own, &[]).await, json!({"user": {}, "error": "invalid bearer token"}));
-    let nowhere = region.show(&own, &format!("POST /clusters/nowhere{WHO}"), &json!({})).await;
-    assert_eq!(nowhere.status, 403);
+    region.get_by(&own, "/clusters/nowhere/api").await.failure(403);
 }
 
 #[tokio::test]
