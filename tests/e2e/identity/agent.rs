@@ -55,6 +55,29 @@ async fn register(federation: &Federation, agent: &Client, name: &str) -> Result
     DAEMONS.into_iter().map(client).collect()
 }
 
+/// Takes every grant of `access` in `root` away from the agent. Its certificate still enters, unless a group is required.
+async fn enters_without_a_grant_of_access(admin: &Client, agent: &[Client]) -> Result<()> {
+    let rbac = "/clusters/root/apis/rbac.authorization.k8s.io/v1";
+    let rule = json!({"apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"]});
+    let role = json!({"metadata": {"name": "agents"}, "rules": [rule]});
+    admin.put(&format!("{rbac}/clusterroles/agents"), &role).await?.ok()?;
+    let (name, role) = ("system:kcp:tenancy:authenticated:access", "system:kcp:workspace:access");
+    let nobody = json!({"metadata": {"name": name}, "roleRef": {"kind": "ClusterRole", "name": role}});
+    admin.post(&format!("{rbac}/clusterrolebindings"), &nobody).await?.ok()?;
+    for client in agent {
+        client.get("/clusters/root/api/v1/configmaps").await?.ok()?;
+        ensure!(client.get("/clusters/root/api/v1/secrets").await?.status == 403);
+    }
+    let description = "/clusters/root/apis/core.kcp.io/v1alpha1/logicalclusters/cluster";
+    for (groups, status) in [("others", 403), ("agents", 200)] {
+        let mut object = admin.get(description).await?.ok()?;
+        object["metadata"]["annotations"]["authorization.kcp.io/required-groups"] = groups.into();
+        admin.put(description, &object).await?.ok()?;
+        ensure!(agent[0].get("/clusters/root/api/v1/configmaps").await?.status == status, "{groups}");
+    }
+    Ok(())
+}
+
 #[test]
 fn an_agent_gets_and_renews_a_certificate_that_counts_in_its_workspace_only() -> Result<()> {
     let federation = Federation::up("eu,us", 1)?;
@@ -87,6 +110,7 @@ fn an_agent_gets_and_renews_a_certificate_that_counts_in_its_workspace_only() ->
             "{user}"
         );
         ensure!(renewed[0].get("/clusters/root:other/api/v1/configmaps").await?.status == 403);
+        enters_without_a_grant_of_access(&admin, &renewed).await?;
         for name in ["pending", "denied", "foreign", "server"] {
             ensure!(admin.get(&format!("{REQUESTS}/{name}")).await?.ok()?["status"]["certificate"].is_null(), "{name}");
         }

@@ -25,6 +25,8 @@ pub const KCP_ADMIN: &str = "system:kcp:admin";
 pub const AUTHENTICATED: &str = "system:authenticated";
 /// Key of `extra`: the logical clusters in which the user's identity is valid. Elsewhere the user is anonymous.
 pub const SCOPES: &str = "authentication.kcp.io/scopes";
+/// Key of `extra`: the logical cluster that has approved the user's certificate, and which the user may therefore enter.
+pub const CERTIFIED_BY: &str = "authentication.hanse.dev/certified-by";
 
 impl User {
     /// The user of a request without credentials.

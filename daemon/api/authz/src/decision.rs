@@ -11,7 +11,7 @@ use crate::identity::{Identity, lifecycle_of};
 use crate::policy::Policy;
 use crate::role::RoleBinding;
 use crate::rule::{Action, RBAC, Rule, TENANCY};
-use hanse_api_authn::user::{KCP_ADMIN, User};
+use hanse_api_authn::user::{CERTIFIED_BY, KCP_ADMIN, User};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{MARKED_INACTIVE, awaits};
 use hanse_api_publication::excerpt::REQUIRED_GROUPS;
@@ -85,7 +85,13 @@ impl<'a> Rights<'a> {
         let is_at_home = self.who.is_account && self.who.is_in_scope;
         is_at_home
             || self.who.is_in(CLUSTER_ADMINS)
-            || self.has_required_groups() && self.grant(&Action::on_path("access", "/"))
+            || self.has_required_groups() && (self.is_certified_here() || self.grant(&Action::on_path("access", "/")))
+    }
+
+    /// Whether this logical cluster has signed the user's certificate. Programs written for Kubernetes, such as Open
+    /// Cluster Management's hub, approve certificates and bind roles, but know nothing of the verb `access`.
+    fn is_certified_here(&self) -> bool {
+        self.who.is_in_scope && self.user.extra(CERTIFIED_BY).iter().any(|id| id == self.policy.cluster.as_str())
     }
 
     /// Whether a virtual workspace has authorized the request for an initializer or a terminator that is still pending.

@@ -20,7 +20,7 @@ use yasna::{Tag, construct_der};
 
 use super::{VerifiedChain, user_of, validity};
 use crate::token::{HomeKeys, Issuer};
-use crate::user::{MASTERS, SCOPES};
+use crate::user::{CERTIFIED_BY, MASTERS, SCOPES};
 
 /// Issues a PEM certificate with the subject and public key of a PEM signing request. Copies nothing else from the
 /// request.
@@ -93,6 +93,9 @@ pub(crate) fn verify(issuer: &Issuer, chain: &[Vec<u8>], now_ms: u64, of_home: H
     // A certificate with several common names may still be valid, and only its first name was checked when it was issued.
     let mut user = user_of(leaf.subject()).filter(|user| !is_reserved(&user.name))?;
     user.extra.insert(SCOPES.to_owned(), vec![format!("cluster:{cluster}")]);
+    if !user.name.starts_with(OF_HANSE) {
+        user.extra.insert(CERTIFIED_BY.to_owned(), vec![cluster.to_string()]);
+    }
     Some(VerifiedChain { user: Arc::new(user), valid_s, signer: Some((cluster, key.id.clone())) })
 }
 
@@ -136,6 +139,9 @@ fn oid(id: &[u64]) -> Vec<u8> {
 
 /// Prefixes of users and groups that kcp gives a meaning across logical clusters.
 const RESERVED: [&str; 2] = ["system:kcp:", "system:cluster:"];
+/// The prefix of the users that Hanse itself names. The agent of a mounted cluster gets such a certificate without an
+/// approval, and must not enter the workspace with it.
+const OF_HANSE: &str = "system:hanse:";
 const CLUSTER_URI: &str = "urn:hanse:cluster:";
 const VERSION_3: u32 = 2;
 const ECDSA_WITH_SHA256: [u64; 7] = [1, 2, 840, 10_045, 4, 3, 2];
@@ -177,6 +183,7 @@ mod tests {
         let user = verify(&own, &chain, 10_000, &|_| Vec::new()).unwrap().user;
         assert_eq!(user.groups, ["agents", "east", "system:authenticated"]);
         assert_eq!(user.extra[SCOPES], ["cluster:abc"]);
+        assert_eq!(user.extra[CERTIFIED_BY], ["abc"]);
         assert!(
             verify(&own, &chain, 9_999, &|_| Vec::new()).is_none()
                 && verify(&own, &chain, 3_000_000_001_000, &|_| Vec::new()).is_none()
@@ -191,6 +198,15 @@ mod tests {
             changed[0][at] ^= 1;
             assert!(verify(&own, &changed, 10_000, &|_| Vec::new()).is_none(), "byte {at}");
         }
+    }
+
+    #[test]
+    fn the_certificate_of_a_mounts_agent_gives_no_access() {
+        let (own, mut params) = (issuer(), rcgen::CertificateParams::default());
+        params.distinguished_name.push(rcgen::DnType::CommonName, "system:hanse:agent:edge");
+        let request = params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap();
+        let user = verify(&own, &[issued(&own, request.der()).unwrap()], 10_000, &|_| Vec::new()).unwrap().user;
+        assert!(user.extra(CERTIFIED_BY).is_empty());
     }
 
     #[test]
