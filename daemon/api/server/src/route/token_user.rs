@@ -80,9 +80,10 @@ pub(crate) async fn of_workspace(
 }
 
 /// Whether a provider's service account is in a usable copy of its region's publications. Its controllers then do not
-/// depend on that region.
+/// depend on that region, neither at the export's URL nor when they look that URL up.
 fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &ClusterLocation) -> bool {
-    let Some((name, uid)) = bearer.unbound_account().filter(|_| request.export.is_some()) else { return false };
+    let is_of_provider = request.export.is_some() || request.kind == RequestKind::MyExports;
+    let Some((name, uid)) = bearer.unbound_account().filter(|_| is_of_provider) else { return false };
     let state = services.federation.local().read_local();
     let account =
         Origin::of(&state, &origin.cluster).key(SERVICE_ACCOUNTS, &name).and_then(|key| state.get(&key)?.uid());

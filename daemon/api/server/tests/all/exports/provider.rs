@@ -16,6 +16,9 @@ async fn a_controller_that_starts_first_sees_everything_while_its_own_region_is_
     let token = all[0].account_token(ACME).await;
     settle(&all).await;
     all[0].link.cut.store(true, Ordering::Relaxed);
+    let catalog = us.get_by(&token, "//access/exports").await.expect(200);
+    assert_eq!([&catalog["items"][0]["name"], &catalog["items"][0]["serves"]], [&json!("boats"), &json!(true)]);
+    us.get_by(&token, "//access/workspaces").await.failure(503);
     let groups = us.get_by(&token, &format!("{every}/apis")).await.expect(200)["groups"].take();
     assert_eq!([0, 1, 2].map(|at| groups[at]["name"].as_str()), [Some("apis.kcp.io"), Some("sea.example.com"), None]);
     let streamed = "watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true";
@@ -40,6 +43,7 @@ async fn a_controller_that_starts_first_sees_everything_while_its_own_region_is_
     all[0].delete(&format!("{ACME}/api/v1/namespaces/default/serviceaccounts/default")).await.expect(200);
     settle(&all).await;
     us.get_by(&token, &format!("{every}{ALL_BOATS}")).await.failure(401);
+    us.get_by(&token, "//access/exports").await.failure(401);
 }
 
 #[tokio::test(start_paused = true)]
