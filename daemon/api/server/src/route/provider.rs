@@ -112,7 +112,10 @@ impl Provider {
                 action.verb.to_owned(),
             ));
         }
-        let (found, mut claim, requirement) = scope.resource(path).ok_or(ApiError::NoSuchPath)?;
+        let Some((found, mut claim, requirement)) = scope.resource(path) else {
+            authenticated.warnings.add(scope.unclaimed(path).as_slice());
+            return Err(ApiError::NoSuchPath);
+        };
         if !claim.allows(action.verb) || !matches!(action.subresource, "" | "status" | "scale") {
             return Err(refused("the export does not claim this, or the workspace has not accepted it"));
         }
@@ -171,6 +174,14 @@ impl Scope<'_> {
             built_in()
         };
         Some((found?, claim, requirement))
+    }
+
+    /// The warning for a built-in resource that is missing only because the export does not claim it.
+    fn unclaimed(&self, path: &ResourcePath) -> Option<String> {
+        let resource = (&*path.group, &*path.resource);
+        let is_unclaimed = claimable(resource).is_some() && self.offer.claims().all(|claim| claim.resource != resource);
+        let name = qualified(resource.0, resource.1);
+        is_unclaimed.then(|| format!("the export does not claim {name}: add it to `hanse api publish --claim`"))
     }
 
     /// The export's claim on the resource at a path: its storage name, the access that it grants, and the label

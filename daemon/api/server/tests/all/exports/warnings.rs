@@ -107,3 +107,14 @@ async fn a_new_claim_is_a_warning_until_it_is_decided() {
     us.reconcile().await;
     assert!(events(us).await.is_empty());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_learns_which_claim_is_missing() {
+    let all = bound(&Value::Null).await;
+    let (us, (_, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    let lease = us.get_by("alice", &format!("{one}/apis/coordination.k8s.io/v1/namespaces/default/leases/a")).await;
+    lease.failure(404);
+    assert!(lease.header("warning").contains("does not claim leases.coordination.k8s.io"), "{lease:?}");
+    let unknown = us.get_by("alice", &format!("{one}/apis/sea.example.com/v1/whales")).await;
+    assert_eq!((unknown.status, unknown.header("warning")), (404, ""));
+}
