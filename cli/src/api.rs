@@ -6,6 +6,7 @@ mod difference;
 mod manifests;
 mod process;
 mod publish;
+mod reaper;
 mod run;
 
 use clap::{Args, Subcommand};
@@ -40,6 +41,9 @@ enum Verb {
     Bind(bind::Bind),
     /// Run one process of an ordinary controller for each consumer of an export
     Run(run::Run),
+    /// Clean up after the `hanse api run` that has started this process
+    #[command(hide = true)]
+    Reap,
 }
 
 impl Api {
@@ -54,6 +58,7 @@ impl Api {
             Verb::Catalog => catalog::list(kube)?,
             Verb::Bind(bind) => bind.run(kube, &workspace()?)?,
             Verb::Run(run) => return run.run(kube, &workspace()?).map(|()| String::new()),
+            Verb::Reap => return reaper::run().map(|()| String::new()).map_err(run::unsupervised),
         };
         Ok(if as_json { format!("{json:#}\n") } else { text })
     }

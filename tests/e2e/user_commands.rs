@@ -102,6 +102,14 @@ const FORMER_PATHS: &[Step] = &[
            await 'for root:moved' log; until [ $(grep -c 'for root:shop' log) = 2 ]; do sleep 0.1; done; grep '^root:shop' log"#,
         &["root:shop: started", "root:shop: stopped", "root:shop: started"],
     ),
+    // The fifo ends when the last controller and the last of their children have ended.
+    works(
+        r#"mkdir tmp; mkfifo alive; cat alive & reader=$!; exec 3>alive
+           TMPDIR=$PWD/tmp "$HANSE" api run --export root:former:boats -- sh -c 'sleep 40 & echo "runs $KUBECONFIG"; wait' >log &
+           exec 3>&-; until [ $(grep -c runs log) = 2 ]; do sleep 0.1; done; find tmp -type f | wc -l; stat -c %a tmp/*
+           kill -9 $!; wait $reader; echo "left: <$(ls -A tmp)>""#,
+        &["2\n700\n", "left: <>"],
+    ),
 ];
 
 /// Types the steps beside a federation of these regions.

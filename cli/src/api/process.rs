@@ -14,13 +14,12 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::reaper::{GRACE, Reaper};
 use crate::output::{lines, show};
 
 /// The minimum and maximum back-off before a restart. It doubles each time, and resets after a process has run for
 /// longer than the maximum.
 const BACK_OFF: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(60)];
-/// Between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(10);
 /// Longer log lines are split.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 
@@ -38,6 +37,7 @@ pub(super) struct Program {
     pub(super) config: Value,
     pub(super) places: Semaphore,
     pub(super) memory_mib_max: Option<u32>,
+    pub(super) reaper: Reaper,
 }
 
 impl Program {
@@ -72,7 +72,7 @@ impl Program {
     /// Runs the process once. Returns `None` if `stopped` ended it.
     async fn once(&self, consumer: &Consumer, stopped: &mut oneshot::Receiver<()>) -> io::Result<Option<ExitStatus>> {
         // tempfile creates the file with mode 0600, and removes it on drop.
-        let (mut file, mut config) = (tempfile::NamedTempFile::new()?, self.config.clone());
+        let (mut file, mut config) = (tempfile::NamedTempFile::new_in(self.reaper.directory())?, self.config.clone());
         config
             .pointer_mut("/clusters/0/cluster/server")
             .into_iter()
@@ -93,6 +93,7 @@ impl Program {
             .kill_on_drop(true)
             .spawn()?;
         let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).ok_or(io::ErrorKind::NotFound)?;
+        let _watched = self.reaper.watch(pid);
         if let bytes @ Some(_) = self.memory_mib_max.map(|mib| u64::from(mib) << 20) {
             prlimit(Some(pid), Resource::Data, Rlimit { current: bytes, maximum: bytes })?;
         }

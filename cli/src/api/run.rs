@@ -14,6 +14,7 @@ use tokio::task::{self, JoinSet};
 
 use super::catalog::{self, APIS};
 use super::process::{Consumer, Program, log};
+use super::reaper::Reaper;
 use crate::client::ClientError;
 use crate::kube::Kube;
 
@@ -30,7 +31,7 @@ pub(super) struct Run {
     /// Further consumers wait until one leaves
     #[arg(long, default_value = "100", value_name = "N")]
     max_processes: NonZeroU16,
-    /// Limit the data segment of each process (RLIMIT_DATA)
+    /// Limit the data segment of each process (RLIMIT_DATA). Reserved memory counts: a Go program needs about 256
     #[arg(long, value_name = "MIB")]
     max_memory: Option<u32>,
     /// The controller. It gets KUBECONFIG and HANSE_WORKSPACE; {kubeconfig} in an argument stands for the first
@@ -68,11 +69,16 @@ impl Run {
             config: kube.context()?.to_kubeconfig(),
             places,
             memory_mib_max: self.max_memory,
+            reaper: Reaper::start().map_err(unsupervised)?,
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let ended = runtime.and_then(|runtime| runtime.block_on(supervise(Arc::new(program), receiver)));
-        ended.map_err(|error| ClientError::Refused(format!("processes cannot be supervised: {error}")))
+        ended.map_err(unsupervised)
     }
+}
+
+pub(super) fn unsupervised(error: std::io::Error) -> ClientError {
+    ClientError::Refused(format!("processes cannot be supervised: {error}"))
 }
 
 async fn supervise(program: Arc<Program>, mut news: mpsc::Receiver<Seen>) -> std::io::Result<()> {
