@@ -72,13 +72,10 @@ impl WhoCan {
     /// Plural and group of a resource that is named by plural, short name or kind, and whether RoleBindings can grant it.
     fn discovered(&self, path: &str, typed: &str) -> Result<(String, String, bool), ClientError> {
         let (word, wanted) = typed.split_once('.').map_or((typed, None), |(word, group)| (word, Some(group)));
-        for Resource { group, plural, kind, short_names, is_namespaced } in discovery::resources(&self.kube, path)? {
-            if (word == plural || short_names.iter().any(|short| short == word) || word.eq_ignore_ascii_case(&kind))
-                && wanted.is_none_or(|wanted| wanted == group)
-            {
-                let is_namespaced = is_namespaced || plural == "namespaces";
-                return Ok((plural, group, is_namespaced));
-            }
+        let served = discovery::resources(&self.kube, path)?.into_iter().find(|one| one.is_named(typed));
+        if let Some(Resource { group, plural, is_namespaced, .. }) = served {
+            let is_namespaced = is_namespaced || plural == "namespaces";
+            return Ok((plural, group, is_namespaced));
         }
         // RBAC rules also name resources that discovery does not list: `users`, `signers.certificates.k8s.io`.
         match wanted.or(["users", "groups"].contains(&word).then_some("")).or((word == "*").then_some("*")) {

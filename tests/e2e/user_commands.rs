@@ -84,6 +84,12 @@ const PUBLISHING: &[Step] = &[
         "hanse api publish -f boats.yaml --export sea --prune; kubectl get apiexport sea -o jsonpath='<{.spec.resources[*].name}>'",
         &["- ships", "<boats>"],
     ),
+    works(
+        "hanse api publish -f boats.yaml --export sea --claim secret,cm,ConfigMap,lease.coordination.k8s.io,ev
+         kubectl get apiexport sea -o jsonpath='<{.spec.permissionClaims[*].resource}>'",
+        &["<secrets configmaps leases events events>"],
+    ),
+    fails("hanse api publish -f boats.yaml --export sea --claim secret.example.com", &["there is no resource"]),
 ];
 
 const FORMER_PATHS: &[Step] = &[

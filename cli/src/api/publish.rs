@@ -210,31 +210,32 @@ fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     schema
 }
 
-/// Builds the permission claims. A resource without a group is resolved as kubectl does: `leases` are those of
-/// coordination.k8s.io.
+/// Builds the permission claims. A resource is resolved as kubectl does: `lease` means `leases.coordination.k8s.io`. A
+/// plural goes before another resource's short name or kind.
 fn claims_of(kube: &Kube, workspace: &str, typed: &[String]) -> Result<Value, ClientError> {
     let served = discovery::resources(kube, workspace)?;
-    let served: Vec<String> =
-        served.iter().map(|one| resource_name(&json!({"resource": one.plural, "group": one.group}))).collect();
     let claim = |typed: &String| {
         let (name, export) = typed.split_once('@').map_or((&**typed, None), |(name, export)| (name, Some(export)));
-        let names = || served.iter().map(String::as_str);
-        let known = names()
-            .find(|known| *known == name)
-            .or_else(|| names().find(|known| known.split('.').next() == Some(name)));
+        let named = served.iter().filter(|one| one.is_named(name));
+        let known = named.min_by_key(|one| name.split('.').next() != Some(&*one.plural));
         let unknown = || {
             ClientError::Refused(format!(
-                "there is no resource {name}: write an exported one as RESOURCE.GROUP@PATH:EXPORT"
+                "there is no resource {name}: see `kubectl api-resources`, or write an exported one as RESOURCE.GROUP@PATH:EXPORT"
             ))
         };
-        let name = known.or(export.and(Some(name))).ok_or_else(unknown)?;
-        let (resource, group) = name.split_once('.').unwrap_or((name, ""));
+        let exported = export.map(|_| name.split_once('.').unwrap_or((name, "")));
+        let (resource, group) = known.map(|one| (&*one.plural, &*one.group)).or(exported).ok_or_else(unknown)?;
         let export = export.map(|export| catalog::reference(workspace, export)).transpose()?;
         Ok(
             json!({"group": group, "resource": resource, "verbs": ["*"], "export": export.map(|(path, name)| json!({"path": path, "name": name}))}),
         )
     };
-    let claims = typed.iter().filter(|typed| !typed.is_empty()).map(claim).collect::<Result<_, ClientError>>()?;
+    let mut claims = Vec::new();
+    for new in typed.iter().filter(|typed| !typed.is_empty()).map(claim).collect::<Result<Vec<_>, ClientError>>()? {
+        if !claims.contains(&new) {
+            claims.push(new);
+        }
+    }
     Ok(with_both_events(claims).into())
 }
 

@@ -16,6 +16,15 @@ pub(crate) struct Resource {
     pub(crate) is_namespaced: bool,
 }
 
+impl Resource {
+    /// Whether `NAME[.GROUP]` means this resource. The name is its plural, a short name, or its kind in any case.
+    pub(crate) fn is_named(&self, typed: &str) -> bool {
+        let (word, group) = typed.split_once('.').unwrap_or((typed, &self.group));
+        let is_short = self.short_names.iter().any(|short| short == word);
+        group == self.group && (word == self.plural || is_short || word.eq_ignore_ascii_case(&self.kind))
+    }
+}
+
 /// Sorted by group, so that the core group is first.
 pub(crate) fn resources(kube: &Kube, workspace: &str) -> Result<Vec<Resource>, ClientError> {
     let mut found = Vec::new();
