@@ -2,12 +2,16 @@
 
 mod bind;
 mod catalog;
+mod consumers;
 mod difference;
 mod manifests;
+mod objects;
 mod process;
 mod publish;
 mod reaper;
 mod run;
+mod status;
+mod unbind;
 
 use clap::{Args, Subcommand};
 
@@ -20,6 +24,8 @@ use crate::workspace_path::resolve;
   hanse api publish -f crds.yaml --export certs --claim secrets,events
   hanse api catalog
   hanse api bind root:services:certs --accept secrets
+  hanse api status
+  hanse api consumers root:services:certs
   hanse api run --export certs -- controller --kubeconfig {kubeconfig}")]
 pub(crate) struct Api {
     #[command(subcommand)]
@@ -39,6 +45,12 @@ enum Verb {
     Catalog,
     /// Serve an export in the workspace, or decide about its claims
     Bind(bind::Bind),
+    /// Show the workspace's bindings, their undecided claims, and whether a provider watches in this region
+    Status(status::Status),
+    /// Delete a binding, after showing the objects that go with it
+    Unbind(unbind::Unbind),
+    /// List the workspaces that bind an export, in all regions
+    Consumers(consumers::Consumers),
     /// Run one process of an ordinary controller for each consumer of an export
     Run(run::Run),
     /// Clean up after the `hanse api run` that has started this process
@@ -57,6 +69,9 @@ impl Api {
             }
             Verb::Catalog => catalog::list(kube)?,
             Verb::Bind(bind) => bind.run(kube, &workspace()?)?,
+            Verb::Status(status) => status.run(kube, &workspace()?)?,
+            Verb::Unbind(unbind) => unbind.run(kube, &workspace()?)?,
+            Verb::Consumers(consumers) => consumers.run(kube, &workspace()?)?,
             Verb::Run(run) => return run.run(kube, &workspace()?).map(|()| String::new()),
             Verb::Reap => return reaper::run().map(|()| String::new()).map_err(run::unsupervised),
         };

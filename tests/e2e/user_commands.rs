@@ -118,6 +118,49 @@ const FORMER_PATHS: &[Step] = &[
     ),
 ];
 
+const DIAGNOSIS: &[Step] = &[
+    works(
+        r#"hanse ws create prov --region eu; hanse ws create shop --region us; hanse api status -w shop
+           at root:prov create serviceaccount ctl; hanse grant serviceaccount:default:ctl cluster-admin prov
+           hanse api publish -w prov -f boats.yaml --export boats --claim secrets,apibindings
+           sed 's/boat/ship/; s/Boat/Ship/' boats.yaml | hanse api publish -w prov -f - --export ships
+           hanse api bind root:prov:ships -w shop; hanse api bind root:prov:boats -w shop --accept apibindings
+           until hanse api status boats -w shop | grep 'no provider'; do sleep 0.1; done
+           eval "$(hanse api status -w shop | sed -n 's/.*decide them: //p')""#,
+        &["root:shop binds no export", "in region us", "--accept secrets"],
+    ),
+    works(
+        "until at root:shop describe apibinding boats | grep 'Warning *UndecidedClaims'; do sleep 0.1; done",
+        &["undecided claims on secrets:"],
+    ),
+    works(
+        r#"for n in $(seq 251); do sed "s/cog/cog$n/" boat.yaml; echo ---; done >many.yaml
+           at root:shop create --validate=false -f many.yaml >/dev/null; hanse api consumers root:prov:boats | tr -s ' '; echo end"#,
+        &["CLAIMS\nroot:shop us Bound v1 251 no accepted: apibindings.apis.kcp.io; undecided: secrets\nend"],
+    ),
+    fails("hanse api unbind boats -w shop", &["deletes 251 boats.harbour.example.com: default/cog1, ", "...", "--yes"]),
+    fails("hanse api unbind root:prov:boats -w shop --yes", &["has no binding"]),
+    works(
+        "hanse api unbind ships -w shop --dry-run; hanse api unbind ships -w shop",
+        &["nothing was", "being deleted"],
+    ),
+    // The provider's own account starts its controller while its region is dead.
+    works(
+        r#"SERVER=$(kubectl config view --minify --context us -o jsonpath='{..server}' | sed 's,/clusters.*,,')
+           config ctl "$ca" "token: $(at root:prov create token ctl)"
+           kill -9 $(cat "$data/eu-1/hansed.pid")
+           "$HANSE" api run --kubeconfig ctl --local --export root:prov:boats -- kubectl get boats --watch-only >log & trap 'kill $!; wait' EXIT
+           until hanse api status boats --context us -w root:shop | grep 'has lately watched'; do sleep 0.1; done
+           hanse api consumers root:prov:boats --kubeconfig ctl"#,
+        &["has lately watched", "root:shop", "yes", "the consumers in eu are missing"],
+    ),
+    works(
+        "hanse api unbind boats --context us -w root:shop --yes
+         while hanse api status boats --context us -w root:shop >/dev/null; do sleep 0.1; done",
+        &["ends the provider's access to apibindings", "has no binding boats"],
+    ),
+];
+
 /// Types the steps beside a federation of these regions.
 fn type_all(regions: &str, steps: &[Step]) -> Result<()> {
     needs::programs(&["kubectl"])?;
@@ -146,4 +189,10 @@ fn publish_refuses_unknown_fields_and_removes_only_with_prune() -> Result<()> {
 #[ignore = "needs kubectl"]
 fn bind_and_run_follow_the_workspace_and_not_its_former_path() -> Result<()> {
     type_all("eu", FORMER_PATHS)
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn status_consumers_and_unbind_explain_a_binding_also_without_the_providers_region() -> Result<()> {
+    type_all("eu,us", DIAGNOSIS)
 }

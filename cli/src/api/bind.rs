@@ -2,6 +2,7 @@
 
 use clap::Args;
 use hanse_schema::value::{items, text};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::catalog::{self, APIS, explained, is_well_named, problems, resource_name};
@@ -119,12 +120,12 @@ impl Bind {
 
 const ACCEPTED: &str = "Accepted";
 
-fn reference(binding: &Value) -> &Value {
+pub(super) fn reference(binding: &Value) -> &Value {
     &binding["spec"]["reference"]["export"]
 }
 
 /// The id of the logical cluster whose export a binding serves.
-fn provider_of(binding: &Value) -> &str {
+pub(super) fn provider_of(binding: &Value) -> &str {
     text(&binding["status"]["apiExportClusterName"])
 }
 
@@ -179,6 +180,47 @@ fn about<'a>(list: &'a [Value], claim: &Value) -> Option<&'a Value> {
     list.iter().find(|other| is_same(other, claim))
 }
 
+/// The names of an export's claims, by a binding's decision.
+#[derive(Default, Serialize)]
+pub(super) struct ClaimStates {
+    pub(super) accepted: Vec<String>,
+    pub(super) rejected: Vec<String>,
+    pub(super) undecided: Vec<String>,
+}
+
+impl ClaimStates {
+    pub(super) fn of(binding: &Value) -> Self {
+        let mut states = Self::default();
+        for claim in items(&binding["status"]["exportPermissionClaims"]) {
+            let list = match decision(binding, claim) {
+                Decision::Accepted(_) => &mut states.accepted,
+                Decision::Rejected => &mut states.rejected,
+                Decision::None => &mut states.undecided,
+            };
+            list.push(resource_name(claim));
+        }
+        states
+    }
+}
+
+enum Decision<'a> {
+    /// With the item of `status.appliedPermissionClaims`.
+    Accepted(&'a Value),
+    Rejected,
+    None,
+}
+
+/// A decision that names another identity than the claim does not count, as on the server.
+fn decision<'a>(binding: &'a Value, claim: &Value) -> Decision<'a> {
+    let decides =
+        |own: &Value| is_same(own, claim) && ["", text(&claim["identityHash"])].contains(&text(&own["identityHash"]));
+    match about(items(&binding["status"]["appliedPermissionClaims"]), claim) {
+        Some(applied) => Decision::Accepted(applied),
+        None if items(&binding["spec"]["permissionClaims"]).iter().any(decides) => Decision::Rejected,
+        None => Decision::None,
+    }
+}
+
 /// Describes the resources that a binding serves, and the decision on each permission claim.
 fn described(binding: &Value) -> Vec<String> {
     let status = &binding["status"];
@@ -188,14 +230,11 @@ fn described(binding: &Value) -> Vec<String> {
         .collect();
     for claim in items(&status["exportPermissionClaims"]) {
         let name = resource_name(claim);
-        match (
-            about(items(&status["appliedPermissionClaims"]), claim),
-            about(items(&binding["spec"]["permissionClaims"]), claim),
-        ) {
+        match decision(binding, claim) {
             _ if !is_well_named(claim) => lines.push(format!("  the provider asks to {}", explained(claim))),
-            (Some(applied), _) => lines.push(format!("  the provider may {}", explained(applied))),
-            (None, Some(_)) => lines.push(format!("  the claim on {name} is rejected")),
-            (None, None) => {
+            Decision::Accepted(applied) => lines.push(format!("  the provider may {}", explained(applied))),
+            Decision::Rejected => lines.push(format!("  the claim on {name} is rejected")),
+            Decision::None => {
                 lines.push(format!("  the provider asks to {}", explained(claim)));
                 lines.push(format!("    to allow it, repeat this with --accept {name}"));
             }

@@ -52,6 +52,21 @@ pub(super) fn find(kube: &Kube, (path, name): (&str, &str), right: &str) -> Resu
     Ok(None)
 }
 
+/// Finds the catalog entry of an export whose consumers the user may see.
+pub(super) fn served(kube: &Kube, workspace: &str, typed: &str) -> Result<Value, ClientError> {
+    let (path, name) = reference(workspace, typed)?;
+    find(kube, (&path, name), "serves")?.ok_or_else(|| {
+        ClientError::Refused(format!(
+            "{path}:{name} does not exist, or you lack the verb list on its apiexports/content"
+        ))
+    })
+}
+
+/// Splits the URL of an export in one region into server and path.
+pub(super) fn split_endpoint(endpoint: &str) -> (&str, &str) {
+    endpoint.split_at(endpoint.find("/services/").unwrap_or_default())
+}
+
 /// Describes the access that a permission claim, or a decision about one, gives the provider.
 pub(super) fn explained(claim: &Value) -> String {
     if !is_well_named(claim) {

@@ -45,13 +45,8 @@ type Seen = (String, BTreeMap<String, Consumer>);
 impl Run {
     /// Runs until SIGINT, SIGTERM or SIGHUP, and then stops all processes.
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(), ClientError> {
-        let (path, name) = catalog::reference(workspace, &self.export)?;
-        let missing = || {
-            ClientError::Refused(format!(
-                "{path}:{name} does not exist, or you lack the verb list on its apiexports/content"
-            ))
-        };
-        let export = catalog::find(kube, (&path, name), "serves")?.ok_or_else(missing)?;
+        let export = catalog::served(kube, workspace, &self.export)?;
+        let name = text(&export["name"]);
         let endpoints = match self.local {
             true => {
                 vec![format!("{}/services/apiexport/{}/{name}", kube.context()?.server().0, text(&export["cluster"]))]
@@ -126,7 +121,7 @@ fn named<'a>(seen: impl Iterator<Item = (&'a String, &'a Consumer)> + Clone) -> 
 
 /// Polls the bindings of one region. While the region does not respond, its processes keep running.
 fn follow(kube: &Kube, endpoint: &str, news: &mpsc::Sender<Seen>) {
-    let (host, path) = endpoint.split_at(endpoint.find("/services/").unwrap_or_default());
+    let (host, path) = catalog::split_endpoint(endpoint);
     let (bindings, mut said) = (format!("{path}/clusters/*{APIS}/v1alpha2/apibindings"), String::new());
     while !news.is_closed() {
         let state = match kube.get_at(host, &bindings) {

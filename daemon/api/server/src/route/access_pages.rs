@@ -17,6 +17,7 @@ use hanse_api_authz::rule::{Action, RBAC};
 use hanse_api_authz::subjects::may_have_rights_anywhere;
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
+use hanse_api_http::federation::RegionView;
 use hanse_api_http::query::Query;
 use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::response::json_page;
@@ -108,6 +109,11 @@ async fn providers(services: &Services, state: &State, user: &User) -> Vec<Clust
 pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Response, ApiError> {
     let state = services.federation.local().read_linearizable().await?;
     let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
+    let url_of = |view: RegionView| {
+        let url = shard::get(&state, view.group.as_str())?["spec"]["virtualWorkspaceURL"].as_str()?.to_owned();
+        Some((view.region.to_string(), url))
+    };
+    let regions: Vec<(String, String)> = services.federation.regions().into_iter().filter_map(url_of).collect();
     let mut found = BTreeMap::new();
     for id in providers(services, &state, user).await {
         tokio::task::coop::consume_budget().await;
@@ -124,11 +130,13 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
             let [binds, serves] = [Action::bind(name), content].map(|action| Rights::of(user, &policy).grant(&action));
             let Some(export) = policy.object(EXPORTS, name).filter(|_| binds || serves) else { continue };
             let path = state.tree().path(&id).unwrap_or_else(|| id.to_string());
-            let endpoints: Vec<String> = urls.iter().map(|url| format!("{url}{EXPORT_SERVICE}{id}/{name}")).collect();
+            let endpoint = |url: &String| format!("{url}{EXPORT_SERVICE}{id}/{name}");
+            let endpoints: Vec<String> = urls.iter().map(endpoint).collect();
+            let regions: BTreeMap<_, _> = regions.iter().map(|(region, url)| (region, endpoint(url))).collect();
             let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
             let entry = json!({
                 "path": path, "cluster": id, "name": name, "region": group, "resources": resources, "claims": claims,
-                "endpoints": endpoints, "binds": binds, "serves": serves,
+                "endpoints": endpoints, "regions": regions, "binds": binds, "serves": serves,
             });
             found.insert((path, name.to_owned()), entry);
         }

@@ -1,0 +1,44 @@
+//! Visits the objects of a bound resource, page by page.
+
+use hanse_schema::value::{items, text};
+use serde_json::Value;
+
+use crate::client::ClientError;
+use crate::kube::{Kube, escaped, unless};
+
+/// So many objects of the largest size still fit into one response.
+const PAGE_OBJECTS: usize = 250;
+
+/// Calls `visit` with the metadata of each object. `base` is the path of one logical cluster at `server`, or of all
+/// consumers. `bound` is an item of `status.boundResources`.
+pub(super) fn each(
+    kube: &Kube,
+    (server, base): (&str, &str),
+    bound: &Value,
+    mut visit: impl FnMut(&Value),
+) -> Result<(), ClientError> {
+    let [group, plural] = ["group", "resource"].map(|field| escaped(text(&bound[field])));
+    let (root, versions) = match &*group {
+        "" => (format!("{base}/api"), vec!["v1".to_owned()]),
+        _ => {
+            let root = format!("{base}/apis/{group}");
+            let page = kube.get_at(server, &root)?;
+            (root, items(&page["versions"]).iter().map(|version| escaped(text(&version["version"]))).collect())
+        }
+    };
+    // Not every version of the group has the resource. A stored one comes first, because it needs no conversion.
+    let (stored, others): (Vec<_>, Vec<_>) =
+        versions.iter().partition(|version| items(&bound["storageVersions"]).iter().any(|own| own == *version));
+    for version in stored.into_iter().chain(others) {
+        let collection = format!("{root}/{version}/{plural}?limit={PAGE_OBJECTS}");
+        let Some(mut page) = unless("NotFound", kube.get_at(server, &collection))? else { continue };
+        loop {
+            items(&page["items"]).iter().for_each(|object| visit(&object["metadata"]));
+            page = match text(&page["metadata"]["continue"]) {
+                "" => return Ok(()),
+                token => kube.get_at(server, &format!("{collection}&continue={}", escaped(token)))?,
+            };
+        }
+    }
+    Err(ClientError::Refused(format!("no version of {plural} is served")))
+}
