@@ -9,9 +9,11 @@ mod objects;
 mod process;
 mod publish;
 mod reaper;
+mod roles;
 mod run;
 mod status;
 mod unbind;
+mod widen_roles;
 
 use clap::{Args, Subcommand};
 
@@ -51,6 +53,8 @@ enum Verb {
     Unbind(unbind::Unbind),
     /// List the workspaces that bind an export, in all regions
     Consumers(consumers::Consumers),
+    /// Let view, edit and admin cover the bindings of a workspace from before 0.3.0, and let admin manage it
+    WidenRoles(widen_roles::WidenRoles),
     /// Run one process of an ordinary controller for each consumer of an export
     Run(run::Run),
     /// Clean up after the `hanse api run` that has started this process
@@ -72,6 +76,7 @@ impl Api {
             Verb::Status(status) => status.run(kube, &workspace()?)?,
             Verb::Unbind(unbind) => unbind.run(kube, &workspace()?)?,
             Verb::Consumers(consumers) => consumers.run(kube, &workspace()?)?,
+            Verb::WidenRoles(widen) => widen.run(kube, &workspace()?)?,
             Verb::Run(run) => return run.run(kube, &workspace()?).map(|()| String::new()),
             Verb::Reap => return reaper::run().map(|()| String::new()).map_err(run::unsupervised),
         };

@@ -92,6 +92,32 @@ fn the_directory_of_every_released_format_opens_whole_and_goes_on() -> Result<()
 }
 
 #[test]
+fn an_upgrade_widens_no_role_and_one_command_does() -> Result<()> {
+    let federation = Federation::open(&project().join("tests/formats/3/federation"), |_directory| Ok(()))?;
+    let (runtime, kubeconfig) = (runtime()?, federation.path().join("kubeconfig"));
+    let hanse = |line: &str| {
+        let output = Command::new(binary("hanse")?).args(line.split(' ')).env("KUBECONFIG", &kubeconfig).output()?;
+        ensure!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        Ok(String::from_utf8(output.stdout)?)
+    };
+    let may = |group: &str, resource: &str| {
+        let asked = json!({"verb": "create", "group": group, "resource": resource, "namespace": "default"});
+        let review = json!({"spec": {"user": "carol", "resourceAttributes": asked}});
+        let path = "/clusters/root:org:team/apis/authorization.k8s.io/v1/subjectaccessreviews";
+        let review = runtime.block_on(async { federation.client("us-1")?.post(path, &review).await?.ok() })?;
+        anyhow::Ok(review["status"]["allowed"] == true)
+    };
+    let both = || anyhow::Ok([may("dock.example.com", "boats")?, may("tenancy.kcp.io", "workspaces")?]);
+    crate::members::until("the regions are linked", || Ok(hanse("grant carol admin root:org:team").is_ok()))?;
+    let planned = hanse("api widen-roles -w root --subtree --dry-run")?;
+    ensure!(planned.contains("root:org:team: these admins manage") && both()? == [false, false], "{planned}");
+    hanse("api widen-roles -w root --subtree")?;
+    ensure!(both()? == [true, true]);
+    ensure!(hanse("api widen-roles -w root --subtree")? == "nothing was written\n");
+    Ok(())
+}
+
+#[test]
 fn the_backups_of_every_released_format_are_restored() -> Result<()> {
     for_each_released(|format| {
         let expected = expected(format)?;

@@ -89,6 +89,12 @@ const PUBLISHING: &[Step] = &[
          kubectl get apiexport sea -o jsonpath='<{.spec.permissionClaims[*].resource}>'",
         &["<secrets configmaps leases events events>"],
     ),
+    works(
+        r#"kubectl create clusterrole sailor --verb 'get,list' --resource secrets --dry-run=client -o yaml | sed 's/secrets/boats/; s/- ""/- harbour.example.com/' |
+             kubectl label --local -f - rbac.authorization.k8s.io/aggregate-to-edit=true -o yaml | hanse api publish -f boats.yaml -f - --export sea
+           hanse api bind sea >/dev/null; hanse grant ed edit; for verb in list create; do kubectl auth can-i $verb boats --as ed; done; :"#,
+        &["the role edit gets the rules of sailor", "\nyes\nno"],
+    ),
     fails("hanse api publish -f boats.yaml --export sea --claim secret.example.com", &["there is no resource"]),
 ];
 

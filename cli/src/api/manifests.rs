@@ -1,5 +1,5 @@
-//! The input files of `hanse api publish`: reads their CRDs and APIConversions, rejects unknown fields, and lists
-//! everything else as skipped.
+//! The input files of `hanse api publish`: reads their CRDs, APIConversions and aggregated ClusterRoles, rejects unknown
+//! fields, and lists everything else as skipped.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +12,9 @@ use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use serde_saphyr::DuplicateKeyPolicy;
 
+use super::roles;
 use crate::client::ClientError;
+use crate::grant::RBAC;
 use crate::kube::download;
 use crate::yaml;
 
@@ -20,11 +22,14 @@ use crate::yaml;
 type Kind = (&'static str, &'static str, &'static str);
 const DEFINITION: Kind = ("apiextensions.k8s.io", "v1", "CustomResourceDefinition");
 const CONVERSION: Kind = ("apis.kcp.io", "v1alpha1", "APIConversion");
+const ROLE: Kind = (RBAC, "v1", "ClusterRole");
 
 #[derive(Default)]
 pub(super) struct Manifests {
     pub(super) definitions: Vec<Value>,
     conversions: Vec<Value>,
+    /// The ClusterRoles that aggregate to `view`, `edit` or `admin`.
+    pub(super) roles: Vec<Value>,
     /// Objects and files that are not published.
     pub(super) skipped: Vec<String>,
 }
@@ -98,6 +103,7 @@ impl Manifests {
             }
             kind if kind == DEFINITION.2 => (DEFINITION, &mut self.definitions),
             kind if kind == CONVERSION.2 => (CONVERSION, &mut self.conversions),
+            kind if kind == ROLE.2 && roles::aggregated_to(&object).is_some() => (ROLE, &mut self.roles),
             kind => {
                 self.skipped.push(format!("{kind} {}", name_of(&object)));
                 return Ok(());

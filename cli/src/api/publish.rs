@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::catalog::{self, APIS, explained, problems, resource_name};
-use super::difference;
 use super::manifests::Manifests;
+use super::{difference, roles};
 use crate::client::ClientError;
 use crate::grant::{RBAC, subject};
 use crate::kube::{Kube, discovery, escaped, unless};
@@ -17,7 +17,7 @@ use crate::output;
 
 #[derive(Debug, Args)]
 pub(super) struct Publish {
-    /// A file, a directory or a URL with CustomResourceDefinitions, and any APIConversions under their names; - for the standard input
+    /// A file, a directory or a URL with CustomResourceDefinitions, any APIConversions under their names, and any ClusterRoles that aggregate to view, edit or admin; - for the standard input
     #[arg(short, long = "filename", required = true, value_name = "PATH")]
     files: Vec<String>,
     /// Name of the export
@@ -82,6 +82,7 @@ impl Publish {
             resources.push(resource);
         }
         export["spec"]["resources"] = self.merged(items(&before), resources, &mut lines).into();
+        lines.extend(roles::declare(&mut export, &manifests.roles));
         if let Some(claims) = &self.claim {
             let before =
                 std::mem::replace(&mut export["spec"]["permissionClaims"], claims_of(kube, workspace, claims)?);

@@ -11,7 +11,7 @@
 //! transaction, so the state machine enforces them exactly under concurrent writes.
 //!
 //! The server's own rules are in `write_rules` and `kcp_rules`. The permissions that a write needs beyond its verb are
-//! in `permission`. [`budget`] commits a write within the budgets of its subtrees.
+//! in `permission` and [`platform_roles`]. [`budget`] commits a write within the budgets of its subtrees.
 //!
 //! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
 //! result.
@@ -31,6 +31,7 @@ mod expression;
 mod kcp_rules;
 mod matching;
 mod permission;
+pub mod platform_roles;
 mod policy;
 pub mod quota;
 mod reinvocation;
@@ -165,6 +166,7 @@ impl Admission {
         let state = context.home.read_local();
         let Some(cluster) = context.cluster else { return Ok((Vec::new(), Vec::new())) };
         permission::check(context, operation).await?;
+        platform_roles::check(context, &operation.object, &operation.old).await?;
         workspace_limits::check(context, cluster, operation, &state)?;
         let causes = policy::check::causes(context.kind, context.subresource, &operation.object, &operation.old);
         if !causes.is_empty() {

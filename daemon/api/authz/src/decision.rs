@@ -114,6 +114,11 @@ impl<'a> Rights<'a> {
             || self.is_below_maximum(action) && (self.granted_by(action).is_some() || self.is_controller())
     }
 
+    /// Like [`Rights::grant`] for an action on an APIBinding, but without the managing rules of `admin`.
+    pub(crate) fn grant_by_role(&self, action: &Action<'_>) -> bool {
+        self.user.is_administrator() || self.is_controller() || self.rules("").any(|rule| rule.grants(action))
+    }
+
     /// The maximal permission policy of the export tenancy.kcp.io: no tenant role allows writing a status in that API
     /// group.
     fn is_below_maximum(&self, action: &Action<'_>) -> bool {
@@ -132,7 +137,13 @@ impl<'a> Rights<'a> {
         self.policy.bindings_of(&self.who, "").any(|binding| binding.role == role)
     }
 
-    /// All rules that the user holds in a namespace. A role that is bound several times contributes once.
+    /// The rules that the user has beside [`Rights::rules`], and cannot put into a role.
+    pub fn managing_rules(&self) -> &'static [Rule] {
+        let mut all = self.policy.bindings_of(&self.who, "").map(|binding| self.policy.managing_rules(binding));
+        all.find(|rules| !rules.is_empty()).unwrap_or_default()
+    }
+
+    /// The rules of all roles that the user holds in a namespace. A role that is bound several times contributes once.
     pub fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
         let mut seen = BTreeSet::new();
         let bindings = self.policy.bindings_of(&self.who, namespace);
@@ -166,7 +177,8 @@ impl<'a> Rights<'a> {
     }
 }
 
-/// Whether the role of a binding has a rule for the action.
+/// Whether a binding has a rule for the action.
 pub fn grants(policy: &Policy, binding: &RoleBinding, action: &Action<'_>) -> bool {
     policy.rules(binding).is_some_and(|mut rules| rules.any(|rule| rule.grants(action)))
+        || policy.managing_rules(binding).iter().any(|rule| rule.grants(action))
 }

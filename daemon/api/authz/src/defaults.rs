@@ -23,8 +23,8 @@ const BOOTSTRAPPERS: &str = "system:kcp:tenancy:workspace-bootstrapper";
 /// Groups with rights in all logical clusters. They need no required groups, and only their members may impersonate them.
 pub const GLOBAL_GROUPS: [&str; 5] = [MASTERS, KCP_ADMIN, CLUSTER_ADMINS, EXTERNAL_ADMINS, BOOTSTRAPPERS];
 
-const READ: &str = "get list watch";
-const WRITE: &str = "create update patch delete deletecollection";
+pub(crate) const READ: &str = "get list watch";
+pub(crate) const WRITE: &str = "create update patch delete deletecollection";
 const AUTHORIZATION: &str = "authorization.k8s.io";
 const CERTIFICATES: &str = "certificates.k8s.io";
 
@@ -254,7 +254,7 @@ pub(crate) fn everything() -> Vec<Rule> {
     vec![on("*", "*", "*"), paths("*", "*")]
 }
 
-fn on(verbs: &str, group: &str, resources: &str) -> Rule {
+pub(crate) fn on(verbs: &str, group: &str, resources: &str) -> Rule {
     Rule { verbs: words(verbs), groups: vec![group.to_owned()], resources: words(resources), ..Rule::default() }
 }
 

@@ -4,15 +4,19 @@
 use std::collections::BTreeMap;
 
 use hanse_schema::cause::quote;
+use hanse_schema::export::{GROUP, SELECTING_CLAIMS};
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::items;
 use serde_json::Value;
 
 use crate::decision::Rights;
 use crate::defaults::everything;
+use crate::platform::{MANAGING, object_verbs};
 use crate::role::{RoleBinding, RoleKind};
 use crate::rule::{Action, RBAC, Rule};
 use hanse_api_http::status::{ApiError, Subject};
+use hanse_api_kinds::permission_claim::{PermissionClaim, claimable};
 
 /// Maximum number of name comparisons for one write; a rule expands to the product of its lists. A write above the
 /// limit gets 403.
@@ -51,6 +55,76 @@ pub fn check(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Valu
         return Err(forbidden("must have cluster-admin privileges to use the aggregationRule".to_owned()));
     }
     Ok(())
+}
+
+/// Checks the write of a ClusterRoleBinding that gives the managing rules of `admin` to somebody. The verb `bind` is enough
+/// only in a workspace whose admins have them by default: elsewhere it was granted for less.
+///
+/// # Errors
+/// 403 with a permission that the user lacks.
+pub fn check_managing(
+    rights: &Rights<'_>,
+    object: &Value,
+    old: &Value,
+    is_default: impl Fn() -> bool,
+) -> Result<(), ApiError> {
+    let is_unchanged = RoleBinding::of("", old).manages && object["subjects"] == old["subjects"];
+    let bind = Action::new("bind", RBAC, "clusterroles", "admin");
+    if !RoleBinding::of("", object).manages || is_unchanged || rights.grant(&bind) && is_default() {
+        return Ok(());
+    }
+    let Some(missing) = MANAGING.iter().flat_map(actions).find(|action| !rights.grant(action)) else { return Ok(()) };
+    let why = format!(
+        "this admin would manage child workspaces and bindings, and user {} does not hold {{{}, Verbs:[{}]}}",
+        quote(&rights.user.name),
+        target(&missing),
+        quote(missing.verb)
+    );
+    Err(ApiError::forbidden(Subject::new(RBAC, "clusterrolebindings", metadata::name(object)), why))
+}
+
+/// Checks the write of an APIBinding by a user whom only the managing rules of `admin` allow it. Such a user can be the
+/// provider, too, and therefore accepts only claims within the own permissions.
+///
+/// # Errors
+/// 403 naming the claim.
+pub fn check_claims(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
+    let create = Action { verb: "create", ..*write };
+    if rights.grant_by_role(write) && (!old.is_null() || rights.grant_by_role(&create)) {
+        return Ok(());
+    }
+    // This annotation holds the `resourceSelector` lists, which narrow accepted claims.
+    let is_as_narrow = metadata::annotation(object, SELECTING_CLAIMS) == metadata::annotation(old, SELECTING_CLAIMS);
+    // Of two acceptances of one claim the first counts, and a rejection overrides both. So a decision is unchanged only
+    // together with all others on its resource.
+    let is_new = |claim: &PermissionClaim<'_>| {
+        let [new, old] = [object, old].map(|binding| {
+            PermissionClaim::all(binding).filter(|other| other.resource == claim.resource).map(|other| other.json())
+        });
+        !is_as_narrow || !new.eq(old)
+    };
+    let mut accepted = PermissionClaim::all(object).filter(|claim| claim.is_accepted);
+    let Some(claim) = accepted.find(|claim| !holds_claim(rights, claim) && is_new(claim)) else { return Ok(()) };
+    let why = format!(
+        "the claim on {} gives the provider more than user {} holds: a cluster-admin of the workspace can accept it",
+        claim.name(),
+        quote(&rights.user.name)
+    );
+    Err(ApiError::forbidden(Subject::new(GROUP, "apibindings", metadata::name(object)), why))
+}
+
+/// A claim covers all namespaces and the status. A provider's writes of roles and of APIBindings pass no check of
+/// escalation, so no permission equals a claim on them.
+fn holds_claim(rights: &Rights<'_>, claim: &PermissionClaim<'_>) -> bool {
+    let (group, resource) = claim.resource;
+    let has_status = claimable(claim.resource).is_none_or(|kind| kind.subresources.contains(&Subresource::Status));
+    let holds = |verb: &str| {
+        let action = Action::new(verb, group, resource, "");
+        let writes_status = has_status && matches!(verb, "update" | "patch");
+        rights.grant(&action) && (!writes_status || rights.grant(&Action { subresource: "status", ..action }))
+    };
+    let is_claimed = |verb: &&str| claim.verbs().any(|own| own == "*" || own == *verb);
+    ![RBAC, GROUP].contains(&group) && object_verbs().filter(is_claimed).all(holds)
 }
 
 fn holds(rights: &Rights<'_>, namespace: &str, desired: &[Rule]) -> Result<(), String> {

@@ -18,8 +18,8 @@
 //!
 //! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
-//! Reading order: `rule`, `role`, [`defaults`], `identity`, `policy`, `decision`, `escalation`, `impersonation`,
-//! `local`, `cache`, `policies`, [`expired`], [`subjects`], `workspace_issuers`.
+//! Reading order: `rule`, `role`, [`defaults`], `identity`, [`platform`], `policy`, `decision`, `escalation`,
+//! `impersonation`, `local`, `cache`, `policies`, [`expired`], [`subjects`], `workspace_issuers`.
 
 pub mod rule;
 
@@ -27,6 +27,7 @@ pub mod role;
 
 pub mod defaults;
 pub mod identity;
+pub mod platform;
 
 pub mod policy;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_schema::export::BINDINGS;
 use hanse_store::growth::COPY_PREFIX;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
@@ -55,7 +56,7 @@ impl Source {
 }
 
 fn resources() -> impl Iterator<Item = &'static str> {
-    DECIDING.into_iter().chain([ROLES, ROLE_BINDINGS])
+    DECIDING.into_iter().chain([ROLES, ROLE_BINDINGS, BINDINGS])
 }
 
 /// A policy built from the local replica's objects. It refers to no state and to no stored object.

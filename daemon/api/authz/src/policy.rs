@@ -7,14 +7,15 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
+use hanse_schema::export::BINDINGS;
 use hanse_store::state::ROOT;
 use imbl::{OrdMap, OrdSet};
 use serde_json::Value;
 
-use crate::defaults;
 use crate::identity::Identity;
 use crate::role::{AGGREGATED, Role, RoleBinding, RoleKind};
 use crate::rule::Rule;
+use crate::{defaults, platform};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
@@ -137,7 +138,7 @@ pub struct Policy {
     pub cluster: ClusterId,
     cluster_wide: Rbac,
     namespaces: ByName<Rbac>,
-    /// The ClusterRoles that aggregate into default roles.
+    /// The ClusterRoles that aggregate into default roles, and under `<role>/<name>` the additions of APIBindings.
     additions: ByName<Arc<Role>>,
     /// By resource and name.
     others: ByName<ByName<Arc<Value>>>,
@@ -174,6 +175,15 @@ impl Policy {
                 let added = binding.as_ref().map(RoleBinding::bytes);
                 let binding = binding.map(|binding| Named(Arc::new(binding)));
                 (added, self.change(namespace, |rbac| rbac.bind(name, binding)).map(|old| old.0.bytes()))
+            }
+            BINDINGS => {
+                let (mut added, mut removed) = (0, 0);
+                for (target, role) in AGGREGATED.into_iter().zip(platform::additions(object.as_ref())) {
+                    added += role.as_ref().map_or(0, Role::bytes);
+                    let old = replace(&mut self.additions, &format!("{target}/{name}"), role.map(Arc::new));
+                    removed += old.as_deref().map_or(0, Role::bytes);
+                }
+                (Some(added), Some(removed))
             }
             _ => {
                 let (added, object) = (object.as_ref().map(bytes_of), object.map(Arc::new));
@@ -246,6 +256,15 @@ impl Policy {
         let default =
             self.default_bindings().filter(move |binding| binding.groups.iter().any(|group| who.is_in(group)));
         by_name.chain(by_group).flatten().map(|binding| &*binding.0).chain(default)
+    }
+
+    /// The rules that a binding grants beside those of its role. A stored `admin` replaces them, too.
+    pub fn managing_rules(&self, binding: &RoleBinding) -> &'static [Rule] {
+        if binding.manages && !self.cluster_wide.roles.contains_key("admin") {
+            platform::MANAGING.as_slice()
+        } else {
+            &[]
+        }
     }
 
     /// The rules of a binding's role; `None` if that role does not exist.

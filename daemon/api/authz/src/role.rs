@@ -8,6 +8,7 @@ use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
 
+use crate::platform;
 use crate::rule::Rule;
 
 /// The aggregated default roles. Each includes those before it.
@@ -51,6 +52,8 @@ pub struct RoleBinding {
     pub users: Vec<Arc<str>>,
     /// The names of the group subjects.
     pub groups: Vec<Arc<str>>,
+    /// Whether it is a ClusterRoleBinding of `admin` with the annotation of [`platform`].
+    pub manages: bool,
 }
 
 /// The scope in which a binding's role is looked up.
@@ -87,6 +90,7 @@ impl RoleBinding {
             role_kind: if object["roleRef"]["kind"] == "Role" { RoleKind::Role } else { RoleKind::ClusterRole },
             users,
             groups,
+            manages: namespace.is_empty() && platform::binds_admin(object) && platform::is_marked(object),
         }
     }
 

@@ -25,7 +25,9 @@ use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::COMPLETED;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
 use hanse_api_kinds::reference::as_pinned;
+use hanse_api_kinds::stored_object::set_annotation;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
+use hanse_api_publication::excerpt::PLATFORM_ROLES;
 
 /// The initializer of a workspace whose default bindings are not all bound.
 pub const INITIALIZER: &str = "system:apibindings";
@@ -118,7 +120,8 @@ fn are_bound(bindings: &[Value]) -> bool {
 /// Creates the default binding of an export unless it is already bound, and accepts the undecided claims.
 fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster, name }: &DefaultExport) {
     let path = changes.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
-    let new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
+    let mut new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
+    set_annotation(&mut new, PLATFORM_ROLES, "true");
     let (id, own) = (bound_export(&new), metadata::name(&new).to_owned());
     // The name of a default binding derives from the provider's path at the time of its creation.
     let is_default = |other: &Value| {

@@ -20,6 +20,7 @@ use super::offer::{Offer, provider};
 use super::shortage::Growth;
 use super::{binding, breakage, claims, crd, endpoints, identity};
 use hanse_api_authz::decision::Rights;
+use hanse_api_authz::platform::{EXPORT_ROLES, check_declaration};
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
@@ -180,6 +181,7 @@ async fn own_kind(
             all.into_iter().try_for_each(|other| changes.put(BINDINGS, other))?;
         }
         EXPORTS => {
+            check_roles(object, old)?;
             identity::compute_status(&mut changes, object, old)?;
             refuse_breakage(&changes, (object, old), warnings).await?;
             define(&mut changes, (object, old)).await.map_err(|refusal| over_budget(context, object, &refusal))?;
@@ -220,6 +222,15 @@ async fn may_bind(
             .ok_or_else(refused)?;
     }
     Ok(provider)
+}
+
+/// Checks a changed declaration of what the default roles may do. An unchanged one may name resources that have left.
+fn check_roles(export: &Value, old: &Value) -> Result<(), ApiError> {
+    let [new, old] = [export, old].map(|object| metadata::annotation(object, EXPORT_ROLES));
+    new.filter(|_| new != old).map_or(Ok(()), |new| check_declaration(export, new)).map_err(|why| {
+        let cause = Cause::invalid_value(format!("metadata.annotations[{EXPORT_ROLES}]"), None, why);
+        ApiError::invalid(GROUP, "APIExport", metadata::name(export), vec![cause])
+    })
 }
 
 async fn refuse_breakage(

@@ -35,6 +35,10 @@ pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
 /// Annotation of a LogicalCluster: alternatives separated by `;`, each a list of groups separated by `,`.
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 
+/// Annotation of an APIBinding, a ClusterRoleBinding or a LogicalCluster: with `true`, the roles `view`, `edit` and `admin`
+/// have more than Kubernetes' rules.
+pub const PLATFORM_ROLES: &str = "authorization.hanse.dev/platform-roles";
+
 /// The prefix of an export's annotations that are copied to its bindings.
 pub const EXTRA: &str = "extra.apis.kcp.io/";
 
@@ -72,6 +76,9 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
         // In `root`, it replaces the default binding of its name.
         CLUSTER_ROLE_BINDINGS if items(&object["subjects"]).is_empty() && key.cluster_str() != ROOT => return None,
         CLUSTER_ROLE_BINDINGS => {
+            if let Some(value) = metadata::annotation(&object, PLATFORM_ROLES) {
+                metadata["annotations"] = json!({PLATFORM_ROLES: value});
+            }
             json!({"metadata": metadata, "roleRef": object["roleRef"], "subjects": object["subjects"]})
         }
         CLUSTER_ROLES => {

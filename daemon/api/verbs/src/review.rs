@@ -107,7 +107,8 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Api
 async fn rules(call: &Call<'_>, namespace: &str) -> Result<Value, ApiError> {
     let policy = policy(call).await?;
     let (mut on_resources, mut on_paths) = (Vec::new(), Vec::new());
-    for Rule { verbs, groups, resources, names, paths } in Rights::of(call.user, &policy).rules(namespace) {
+    let rights = Rights::of(call.user, &policy);
+    for Rule { verbs, groups, resources, names, paths } in rights.rules(namespace).chain(rights.managing_rules()) {
         if paths.is_empty() {
             on_resources
                 .push(json!({"verbs": verbs, "apiGroups": groups, "resources": resources, "resourceNames": names}));

@@ -178,6 +178,7 @@ impl<'a> Write<'a> {
     /// The write is denied.
     pub async fn approve(&mut self) -> Result<StatusCommit, ApiError> {
         let Self { call, operation, warnings, .. } = self;
+        hanse_api_admission::platform_roles::mark(call, operation);
         let (told, quotas) = call.admission.validate(call, operation).await?;
         warnings.extend(told);
         let now = call.now_text();

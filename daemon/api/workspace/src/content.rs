@@ -29,7 +29,7 @@ use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 use hanse_api_mount::object as mount;
-use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, PLATFORM_ROLES, REQUIRED_GROUPS};
 use hanse_api_verbs::namespace_defaults::{NamespaceTemplate, Plain, quoted};
 
 /// The finalizer of every Workspace, removed when its logical cluster is empty.
@@ -200,6 +200,7 @@ fn logical_cluster(new: &NewCluster<'_>, random: &dyn Random) -> Result<Value, A
     let mut annotations = json!({
         CLUSTER_ANNOTATION: new.id.as_str(),
         PATH_ANNOTATION: new.path,
+        PLATFORM_ROLES: "true",
         TYPE_ANNOTATION: "root:root",
     });
     let mut spec = json!({"directlyDeletable": false});

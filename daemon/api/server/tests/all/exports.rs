@@ -15,6 +15,7 @@ mod moving_consumer;
 mod provider;
 mod references;
 mod relocation;
+mod roles;
 mod warnings;
 
 use hanse_schema::export::condition;
