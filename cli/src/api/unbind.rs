@@ -44,7 +44,7 @@ impl Unbind {
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(String, Value), ClientError> {
         let (all, name) = (status::bindings(kube, workspace)?, &self.binding);
         let binding = status::named(&all, workspace, name)?;
-        let (context, base) = (kube.context()?, format!("/clusters/{workspace}"));
+        let (context, base) = (kube.reached()?, format!("/clusters/{workspace}"));
         let bound = items(&binding["status"]["boundResources"]).iter();
         let mut contents: Vec<Content> = bound.map(|one| Content::of(kube, (context.server().0, &base), one)).collect();
         contents.retain(|content| content.count > 0 || content.error.is_some());
