@@ -6,7 +6,7 @@
 //! | annotated object | effect |
 //! | --- | --- |
 //! | an APIBinding | the three roles cover the resources that it serves, as a ClusterRole that aggregates to them would |
-//! | a ClusterRoleBinding of `admin` | its subjects have the [`MANAGING`] rules |
+//! | a ClusterRoleBinding of `admin` | its subjects have the `MANAGING` rules |
 //! | a LogicalCluster | new ClusterRoleBindings of `admin` get the annotation |
 //!
 //! The managing rules belong to no role. A user who has only them cannot copy them into one, and accepts only claims

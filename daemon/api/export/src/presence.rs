@@ -1,7 +1,7 @@
 //! Whether a provider has lately watched an export in this group.
 //!
 //! The group has one record for each such export, which works as a lease. Every daemon that serves a watch at the
-//! export's URL renews it. The leader deletes a record that it has not seen renewed for [`LATELY`]. It measures that time
+//! export's URL renews it. The leader deletes a record that it has not seen renewed for `LATELY`. It measures that time
 //! itself, so clocks need not agree, and a new leader gives providers the whole time to return.
 //!
 //! A binding's condition depends only on whether the record exists. So neither a renewal nor a provider that reconnects
