@@ -202,6 +202,20 @@ impl Kube {
     }
 }
 
+/// Requests the pages of a list one by one, and ends after an error. `first` is a path with `?limit=`.
+pub(crate) fn pages(
+    first: String,
+    get: impl Fn(&str) -> Result<Value, ClientError>,
+) -> impl Iterator<Item = Result<Value, ClientError>> {
+    let mut next = Some(first.clone());
+    std::iter::from_fn(move || {
+        let page = get(&next.take()?);
+        let token = page.as_ref().ok().and_then(|page| page["metadata"]["continue"].as_str());
+        next = token.filter(|token| !token.is_empty()).map(|token| format!("{first}&continue={}", escaped(token)));
+        Some(page)
+    })
+}
+
 /// Maps a `Status` error with this reason to `None`.
 pub(crate) fn unless<T>(wanted: &str, answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match answer {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::client::{ClientError, read};
-use crate::kube::Kube;
+use crate::kube::{Kube, pages};
 use crate::table;
 use crate::tree::marked;
 use crate::workspace_path::{join, resolve};
@@ -111,15 +111,15 @@ impl Survives {
 
 /// The response of `/access/workspaces`.
 #[derive(Default, Deserialize, Serialize)]
-struct Mine {
-    items: Vec<Entry>,
-    incomplete: Vec<String>,
+pub(crate) struct Mine {
+    pub(crate) items: Vec<Entry>,
+    pub(crate) incomplete: Vec<String>,
 }
 
 #[derive(Deserialize, Serialize)]
-struct Entry {
-    path: String,
-    cluster: String,
+pub(crate) struct Entry {
+    pub(crate) path: String,
+    pub(crate) cluster: String,
     region: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mark: Option<String>,
@@ -155,20 +155,13 @@ pub(crate) fn entered_cluster(kube: &Kube, path: &str) -> Result<Option<String>,
 }
 
 impl Mine {
-    /// Reads all pages.
-    fn of(kube: &Kube) -> Result<Self, ClientError> {
-        let (mut all, mut token) = (Self::default(), String::new());
-        loop {
-            let page = kube.get(&format!("/access/workspaces?limit={PAGE_ITEMS}&continue={token}"))?;
-            let mut mine: Self = read(&page)?;
-            // An older daemon ignores both parameters, and sends everything.
-            if page["metadata"].is_null() {
-                return Ok(mine);
-            }
+    /// Reads all pages. An older daemon ignores the limit, and sends one.
+    pub(crate) fn of(kube: &Kube) -> Result<Self, ClientError> {
+        let mut all = Self::default();
+        for page in pages(format!("/access/workspaces?limit={PAGE_ITEMS}"), |path| kube.get(path)) {
+            let mut mine: Self = read(&page?)?;
             all.items.append(&mut mine.items);
             all.incomplete.append(&mut mine.incomplete);
-            let Some(next) = page["metadata"]["continue"].as_str() else { break };
-            next.clone_into(&mut token);
         }
         all.incomplete.sort();
         all.incomplete.dedup();

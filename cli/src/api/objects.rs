@@ -4,7 +4,7 @@ use hanse_schema::value::{items, text};
 use serde_json::Value;
 
 use crate::client::ClientError;
-use crate::kube::{Kube, escaped, unless};
+use crate::kube::{Kube, escaped, pages, unless};
 
 /// So many objects of the largest size still fit into one response.
 const PAGE_OBJECTS: usize = 250;
@@ -31,14 +31,12 @@ pub(super) fn each(
         versions.iter().partition(|version| items(&bound["storageVersions"]).iter().any(|own| own == *version));
     for version in stored.into_iter().chain(others) {
         let collection = format!("{root}/{version}/{plural}?limit={PAGE_OBJECTS}");
-        let Some(mut page) = unless("NotFound", kube.get_at(server, &collection))? else { continue };
-        loop {
-            items(&page["items"]).iter().for_each(|object| visit(&object["metadata"]));
-            page = match text(&page["metadata"]["continue"]) {
-                "" => return Ok(()),
-                token => kube.get_at(server, &format!("{collection}&continue={}", escaped(token)))?,
-            };
+        let mut pages = pages(collection, |path| kube.get_at(server, path));
+        let Some(first) = unless("NotFound", pages.next().transpose())? else { continue };
+        for page in first.map(Ok).into_iter().chain(pages) {
+            items(&page?["items"]).iter().for_each(|object| visit(&object["metadata"]));
         }
+        return Ok(());
     }
     Err(ClientError::Refused(format!("no version of {plural} is served")))
 }

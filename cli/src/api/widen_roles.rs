@@ -10,6 +10,7 @@ use crate::client::ClientError;
 use crate::grant::RBAC;
 use crate::kube::{Kube, escaped};
 use crate::output;
+use crate::ws::Mine;
 
 const ANNOTATION: &str = "authorization.hanse.dev/platform-roles";
 
@@ -29,11 +30,11 @@ impl WidenRoles {
         let (mut lines, mut failures) = (Vec::new(), Vec::new());
         let mut places = vec![(workspace.to_owned(), workspace.to_owned())];
         if self.subtree {
-            let (all, start) = (kube.get("/access/workspaces")?, format!("{workspace}:"));
+            let (all, start) = (Mine::of(kube)?, format!("{workspace}:"));
             // Only its id reaches the bindings of a mounted workspace.
-            let below = items(&all["items"]).iter().filter(|item| text(&item["path"]).starts_with(&start));
-            places.extend(below.map(|item| (text(&item["path"]).to_owned(), escaped(text(&item["cluster"])))));
-            let missing = items(&all["incomplete"]).iter().map(text);
+            let below = all.items.iter().filter(|item| item.path.starts_with(&start));
+            places.extend(below.map(|item| (item.path.clone(), escaped(&item.cluster))));
+            let missing = all.incomplete.iter();
             failures.extend(missing.map(|region| format!("the workspaces of region {region} are not known here now")));
         }
         for (path, cluster) in places {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::PAGE_ITEMS;
 use crate::client::ClientError;
-use crate::kube::{Kube, escaped};
+use crate::kube::{self, Kube};
 use crate::table;
 use crate::workspace_path::{WORKSPACES, mounted, resolve};
 
@@ -41,15 +41,7 @@ pub(super) fn run(kube: &Kube, typed: &str, as_json: bool) -> Result<String, Cli
 }
 
 fn pages(kube: &Kube, path: &str, accept: &str) -> Result<Vec<Value>, ClientError> {
-    let (mut pages, mut token) = (Vec::new(), String::new());
-    loop {
-        let page = kube.get_as(accept, &format!("/clusters/{path}{WORKSPACES}?limit={PAGE_ITEMS}&continue={token}"))?;
-        token = escaped(text(&page["metadata"]["continue"]));
-        pages.push(page);
-        if token.is_empty() {
-            return Ok(pages);
-        }
-    }
+    kube::pages(format!("/clusters/{path}{WORKSPACES}?limit={PAGE_ITEMS}"), |path| kube.get_as(accept, path)).collect()
 }
 
 fn rows(page: &Value) -> Vec<Vec<String>> {
