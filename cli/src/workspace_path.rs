@@ -1,5 +1,6 @@
 //! Resolves a workspace argument to its path, as kcp's kubectl plugin does.
 
+use hanse_schema::workspace_mark::is_name_part;
 use serde_json::Value;
 
 use crate::client::ClientError;
@@ -49,7 +50,7 @@ pub(crate) fn join(current: Option<&str>, typed: &str) -> Result<String, String>
             "." if !path.is_empty() => {}
             ".." if split(&path.join(":")).is_some() => drop(path.pop()),
             ".." => return Err(format!("{} has no parent to go to: give a whole path, such as :root", path.join(":"))),
-            _ if is_segment(segment) || path.first() == Some(&"user") && is_of_user(segment) => path.push(segment),
+            _ if is_segment(segment) || path.first() == Some(&"user") && is_name_part(segment) => path.push(segment),
             _ => {
                 return Err(format!(
                     "{typed:?} is no path of a workspace: write lower case letters, digits and '-', joined by ':'"
@@ -67,11 +68,6 @@ pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
 
 fn is_segment(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-}
-
-/// Whether a part of a user's name can stand in a URL unescaped.
-fn is_of_user(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"@.+_-".contains(&byte))
 }
 
 #[cfg(test)]

@@ -19,6 +19,12 @@ pub fn of(workspace: &Value) -> Option<String> {
     Some(format!("user:{}", serde_json::from_str::<Value>(owner).ok()?["username"].as_str()?))
 }
 
+/// Whether a part of a user's name, between colons, can stand in the path `user:NAME`. A URL takes it unescaped.
+#[must_use]
+pub fn is_name_part(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"@.+_-".contains(&byte))
+}
+
 /// Like [`of`], for a Workspace in JSON. Parses only those that can have a mark.
 #[must_use]
 pub fn of_json(workspace: &[u8]) -> Option<String> {

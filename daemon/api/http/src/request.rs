@@ -11,6 +11,7 @@
 use std::borrow::Cow;
 
 use hanse_base::id::{ClusterId, is_segment};
+use hanse_schema::workspace_mark::is_name_part;
 
 use crate::lifecycle::{Lifecycle, STAGES};
 use crate::query::{Plus, Query, percent_decode};
@@ -72,10 +73,7 @@ impl ClusterText {
     /// # Errors
     /// 400 with the rule.
     pub fn new(text: &str) -> Result<Self, ApiError> {
-        let is_of_name = |part: &str| {
-            !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"@.+_-".contains(&byte))
-        };
-        let is_home = || text.strip_prefix("user:").is_some_and(|rest| rest.split(':').all(is_of_name));
+        let is_home = || text.strip_prefix("user:").is_some_and(|rest| rest.split(':').all(is_name_part));
         if text.len() <= CLUSTER_TEXT_BYTES_MAX && (text.split(':').all(is_segment) || is_home()) {
             return Ok(Self(text.to_owned()));
         }
