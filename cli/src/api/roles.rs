@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hanse_schema::export::EXPORT_ROLES;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
 use super::catalog::resource_name;
 
-const ANNOTATION: &str = "extra.apis.kcp.io/hanse-roles";
 /// Each includes those before it.
 const ROLES: [&str; 3] = ["view", "edit", "admin"];
 const VERBS: [&str; 8] = ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
@@ -38,9 +38,9 @@ pub(super) fn declare(export: &mut Value, roles: &[Value]) -> Vec<String> {
         }
     }
     if !roles.is_empty() {
-        export["metadata"]["annotations"][ANNOTATION] = json!(declared).to_string().into();
+        export["metadata"]["annotations"][EXPORT_ROLES] = json!(declared).to_string().into();
     }
-    if let Ok(stored) = serde_json::from_str::<Value>(text(&export["metadata"]["annotations"][ANNOTATION])) {
+    if let Ok(stored) = serde_json::from_str::<Value>(text(&export["metadata"]["annotations"][EXPORT_ROLES])) {
         let closed =
             resources.iter().map(resource_name).filter(|name| ROLES.iter().all(|role| stored[role][name].is_null()));
         lines.extend(closed.map(|name| format!("view, edit and admin do not cover {name}")));
@@ -78,7 +78,7 @@ mod tests {
         let labels = json!({"rbac.authorization.k8s.io/aggregate-to-admin": "true", "rbac.authorization.k8s.io/aggregate-to-edit": "true"});
         let lines = declare(&mut export, &[json!({"metadata": {"name": "sailor", "labels": labels}, "rules": rules})]);
         let declared = r#"{"edit":{"boats.sea":["get"],"boats.sea/scale":["patch"],"docks.sea/scale":["patch"]}}"#;
-        assert_eq!(export["metadata"]["annotations"][ANNOTATION], declared);
+        assert_eq!(export["metadata"]["annotations"][EXPORT_ROLES], declared);
         assert!(lines[1].contains("rules[1]") && lines[2].ends_with("do not cover docks.sea"), "{lines:?}");
         assert_eq!(declare(&mut export, &[]), lines[2..], "files without roles keep the declaration");
     }

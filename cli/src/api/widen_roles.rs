@@ -1,6 +1,7 @@
 //! `hanse api widen-roles`: gives a workspace from before version 0.3.0 the roles of a new one.
 
 use clap::Args;
+use hanse_schema::export::PLATFORM_ROLES;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
@@ -11,8 +12,6 @@ use crate::grant::RBAC;
 use crate::kube::{Kube, escaped};
 use crate::output;
 use crate::ws::Mine;
-
-const ANNOTATION: &str = "authorization.hanse.dev/platform-roles";
 
 #[derive(Debug, Args)]
 pub(super) struct WidenRoles {
@@ -62,8 +61,8 @@ impl WidenRoles {
         );
         let mut mark = |collection: &str, object: &Value, change: String| {
             let mut marked = object.clone();
-            if marked["metadata"]["annotations"][ANNOTATION].is_null() {
-                marked["metadata"]["annotations"][ANNOTATION] = "true".into();
+            if marked["metadata"]["annotations"][PLATFORM_ROLES].is_null() {
+                marked["metadata"]["annotations"][PLATFORM_ROLES] = "true".into();
                 if !self.dry_run {
                     kube.store(collection, &marked)?;
                 }

@@ -25,6 +25,11 @@ pub const BOUND_CRDS: &str = "bound/definitions";
 pub const BOUND_CLUSTER: &str = "system:bound-crds";
 /// Annotation of a stored export or binding: its claims that have a `resourceSelector` of v1alpha1.
 pub const SELECTING_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-permission-claims";
+/// Annotation of an APIExport, which its bindings get too: the verbs of each role, by `<plural>.<group>[/<subresource>]`.
+pub const EXPORT_ROLES: &str = "extra.apis.kcp.io/hanse-roles";
+/// Annotation of an APIBinding, a ClusterRoleBinding or a LogicalCluster: with `true`, the roles `view`, `edit` and `admin`
+/// have more than Kubernetes' rules.
+pub const PLATFORM_ROLES: &str = "authorization.hanse.dev/platform-roles";
 
 /// The resource that the objects of an exported kind are stored under. The provider's logical cluster is part of it, because any region
 /// can publish any hash.

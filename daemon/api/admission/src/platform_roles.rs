@@ -1,6 +1,6 @@
 //! Sets the annotation of [`hanse_api_authz::platform`] on new objects, and checks the writes that concern it.
 
-use hanse_schema::export::BINDINGS;
+use hanse_schema::export::{BINDINGS, PLATFORM_ROLES};
 use hanse_schema::metadata;
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS};
 use hanse_api_kinds::stored_object::{parsed, set_annotation};
-use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, PLATFORM_ROLES};
+use hanse_api_publication::excerpt::CLUSTER_ROLE_BINDINGS;
 
 /// Annotates a new APIBinding, and a new ClusterRoleBinding of `admin` in an annotated workspace. An update that lacks
 /// the annotation keeps the stored one, because manifests do not have it.

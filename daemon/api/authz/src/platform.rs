@@ -15,7 +15,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use hanse_schema::export::{GROUP, resource_of};
+use hanse_schema::export::{EXPORT_ROLES, GROUP, PLATFORM_ROLES, resource_of};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
 use hanse_schema::value::items;
@@ -25,10 +25,7 @@ use crate::defaults::{READ, WRITE, on};
 use crate::role::{AGGREGATED, Role};
 use crate::rule::{Rule, TENANCY};
 use hanse_api_http::status::qualified;
-use hanse_api_publication::excerpt::PLATFORM_ROLES;
 
-/// Annotation of an APIExport, which its bindings get too: the verbs of each role, by `<plural>.<group>[/<subresource>]`.
-pub const EXPORT_ROLES: &str = "extra.apis.kcp.io/hanse-roles";
 const SUBRESOURCES: [&str; 3] = ["", "/status", "/scale"];
 
 type Declaration = BTreeMap<String, BTreeMap<String, Vec<String>>>;

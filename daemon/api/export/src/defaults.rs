@@ -6,7 +6,7 @@ use hanse_api_kinds::path_reference::PathReference;
 use hanse_api_kinds::permission_claim::PermissionClaim;
 use hanse_api_kinds::type_spec::TypeSpec;
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{BINDINGS, bound_export, condition};
+use hanse_schema::export::{BINDINGS, PLATFORM_ROLES, bound_export, condition};
 use hanse_schema::metadata::{self, LOGICAL_CLUSTER_NAME};
 use hanse_schema::value::{items, text};
 use hanse_store::budget::Demand;
@@ -27,7 +27,6 @@ use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS, pending};
 use hanse_api_kinds::reference::as_pinned;
 use hanse_api_kinds::stored_object::set_annotation;
 use hanse_api_kinds::workspace_type::{EXTENDED_MAX, type_of};
-use hanse_api_publication::excerpt::PLATFORM_ROLES;
 
 /// The initializer of a workspace whose default bindings are not all bound.
 pub const INITIALIZER: &str = "system:apibindings";

@@ -4,7 +4,7 @@
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::Cause;
-use hanse_schema::export::{BINDINGS, GROUP, bound_export};
+use hanse_schema::export::{BINDINGS, EXPORT_ROLES, GROUP, bound_export};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
@@ -20,7 +20,7 @@ use super::offer::{Offer, provider};
 use super::shortage::Growth;
 use super::{binding, breakage, claims, crd, endpoints, identity};
 use hanse_api_authz::decision::Rights;
-use hanse_api_authz::platform::{EXPORT_ROLES, check_declaration};
+use hanse_api_authz::platform::check_declaration;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;

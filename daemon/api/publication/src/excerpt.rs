@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use hanse_base::id::{ClusterId, Revision};
-use hanse_schema::export::SELECTING_CLAIMS;
+use hanse_schema::export::{PLATFORM_ROLES, SELECTING_CLAIMS};
 use hanse_schema::metadata;
 use hanse_schema::value::items;
 use hanse_store::key::{Key, Scope};
@@ -34,10 +34,6 @@ pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
 
 /// Annotation of a LogicalCluster: alternatives separated by `;`, each a list of groups separated by `,`.
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
-
-/// Annotation of an APIBinding, a ClusterRoleBinding or a LogicalCluster: with `true`, the roles `view`, `edit` and `admin`
-/// have more than Kubernetes' rules.
-pub const PLATFORM_ROLES: &str = "authorization.hanse.dev/platform-roles";
 
 /// The prefix of an export's annotations that are copied to its bindings.
 pub const EXTRA: &str = "extra.apis.kcp.io/";

@@ -5,6 +5,7 @@ use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
 use hanse_schema::decode::FieldValidation;
 use hanse_schema::decode::object::redecode;
+use hanse_schema::export::PLATFORM_ROLES;
 use hanse_schema::kinds::by_kind;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
@@ -29,7 +30,7 @@ use hanse_api_kinds::logical_cluster::{self, PATH_ANNOTATION, set_phase};
 use hanse_api_kinds::stored_object::{self, CLUSTER_ANNOTATION};
 use hanse_api_kinds::workspace_type::TYPE_CLUSTER;
 use hanse_api_mount::object as mount;
-use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, PLATFORM_ROLES, REQUIRED_GROUPS};
+use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, REQUIRED_GROUPS};
 use hanse_api_verbs::namespace_defaults::{NamespaceTemplate, Plain, quoted};
 
 /// The finalizer of every Workspace, removed when its logical cluster is empty.

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use hanse_api_publication::excerpt::PLATFORM_ROLES;
 use hanse_base::id::ClusterId;
+use hanse_schema::export::PLATFORM_ROLES;
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
