@@ -11,6 +11,7 @@ use rustls::server::danger::ClientCertVerifier;
 
 use crate::certificate::{self, ClientCertificate, VerifiedChain, scoped};
 use crate::oidc::AuthenticationConfiguration;
+use crate::oidc::login::LoginIssuer;
 use crate::token::{Bearer, Issuer, PublicKeys, TokenError};
 use crate::token_file::TokenTable;
 use crate::token_webhook::TokenWebhook;
@@ -189,6 +190,11 @@ impl Authenticator {
         let webhook = self.webhook.load_full().ok_or(TokenError::Unknown)?;
         let (user, audiences) = Box::pin(webhook.user(token, desired, &own, now_ms)).await?;
         Ok((Holder::Known(user), audiences))
+    }
+
+    /// The issuers to advertise to `hanse login`.
+    pub fn login_issuers(&self) -> Vec<LoginIssuer> {
+        self.configuration.load().as_ref().map(|configuration| configuration.login_issuers.clone()).unwrap_or_default()
     }
 
     /// Whether a request without credentials may go on to authorization.

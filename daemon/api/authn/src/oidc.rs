@@ -8,6 +8,7 @@
 
 mod key;
 mod key_set;
+pub mod login;
 mod mapping;
 pub(crate) mod spec;
 
@@ -21,11 +22,13 @@ use crate::jws::Compact;
 use crate::user::User;
 use hanse_api_egress::Caller;
 use key_set::KeySet;
+use login::LoginIssuer;
 use mapping::Mapping;
 
 /// The operator's AuthenticationConfiguration, compiled.
 pub struct AuthenticationConfiguration {
     pub(super) jwt: JwtAuthenticator,
+    pub(super) login_issuers: Vec<LoginIssuer>,
     anonymous: Option<spec::Anonymous>,
 }
 
@@ -39,7 +42,16 @@ impl AuthenticationConfiguration {
         if anonymous.as_ref().is_some_and(|anonymous| !anonymous.enabled && !anonymous.conditions.is_empty()) {
             return Err(FileError("anonymous.conditions: remove them, or write `enabled: true`".to_owned()));
         }
-        Ok(Self { jwt: JwtAuthenticator::new(jwt, own_issuer, caller).map_err(FileError)?, anonymous })
+        let login_issuers = login::advertised(&jwt).map_err(FileError)?;
+        let jwt = JwtAuthenticator::new(jwt, own_issuer, caller).map_err(FileError)?;
+        let parsed = Self { jwt, login_issuers, anonymous };
+        if !parsed.login_issuers.is_empty() && !parsed.admits_anonymous(login::PATH) {
+            let path = login::PATH;
+            return Err(FileError(format!(
+                "anonymous: `login` needs `enabled: true` and the condition {{path: {path}}}"
+            )));
+        }
+        Ok(parsed)
     }
 
     pub(super) fn admits_anonymous(&self, path: &str) -> bool {

@@ -215,6 +215,8 @@ pub enum RequestKind {
     MyExports,
     /// `/access/regions`: the addresses of the federation's regions.
     Regions,
+    /// `/access/login`: the issuers at which a user can log in.
+    Login,
     /// `/access/who-can`: the subjects to which a logical cluster's bindings grant a permission.
     WhoCan,
     /// `/move`: creates, gets or deletes the move of a logical cluster to another region.
@@ -444,6 +446,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["access", "workspaces"] => RequestKind::MyWorkspaces,
         ["access", "exports"] => RequestKind::MyExports,
         ["access", "regions"] => RequestKind::Regions,
+        ["access", "login"] if *target == Target::Host => RequestKind::Login,
         ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
         ["budget"] if matches!(target, Target::Cluster(_)) => RequestKind::Budget,

@@ -126,6 +126,7 @@ async fn route_non_resource(
         }
         (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
         (RequestKind::Regions, _) => Ok(access_pages::regions(services)),
+        (RequestKind::Login, _) => Ok(access_pages::login(services, &authenticated.user)),
         (RequestKind::Top, RouteTarget::Here(located)) => {
             Box::pin(crate::top::respond(services, &authenticated.request, &located.cluster)).await
         }

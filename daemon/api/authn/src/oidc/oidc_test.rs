@@ -193,6 +193,30 @@ async fn keys_follow_the_issuer_and_outlast_its_absence() {
 }
 
 #[test]
+fn only_an_issuer_with_a_login_is_advertised() {
+    let open = FILE.replace("/livez", "/access/login");
+    let listed = |file: &str, login: &str| {
+        let parsed = Provider::new().parse(&format!("{file}{login}\n"));
+        parsed.map(|parsed| json!(parsed.login_issuers))
+    };
+    let of_b = |scopes: &[&str]| Ok(json!([{"url": "https://b.test", "clientID": "hanse", "scopes": scopes}]));
+    assert_eq!(listed(&open, ""), Ok(json!([])));
+    assert_eq!(listed(&open, "  login: {clientID: hanse}"), of_b(&["openid", "email", "profile", "offline_access"]));
+    assert_eq!(listed(&open, "  login: {clientID: hanse, scopes: [groups, openid]}"), of_b(&["openid", "groups"]));
+    let with_key = open.replace("b.test\",", "b.test\", certificateAuthority: PRIVATE KEY,");
+    for (file, login, why) in [
+        (&*open, "{clientID: other}", "jwt[1].login.clientID"),
+        (&open, "{clientID: hanse, scopes: [a b]}", "jwt[1].login.scopes"),
+        (&open, "{clientID: hanse, clientSecret: s}", "unknown field"),
+        (&with_key, "{clientID: hanse}", "remove the private key"),
+        (FILE, "{clientID: hanse}", "{path: /access/login}"),
+    ] {
+        let error = listed(file, &format!("  login: {login}")).unwrap_err();
+        assert!(error.contains(why), "{login}: {error}");
+    }
+}
+
+#[test]
 fn a_mistake_in_the_file_is_named_by_its_field() {
     for (from, to, why) in [
         ("kind: Auth", "kind: auth", "begin it with"),

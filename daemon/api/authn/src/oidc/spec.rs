@@ -33,6 +33,16 @@ pub struct Jwt {
     pub(super) claim_validation_rules: Vec<ClaimRule>,
     pub(super) claim_mappings: ClaimMappings,
     pub(super) user_validation_rules: Vec<UserRule>,
+    pub(super) login: Option<Login>,
+}
+
+/// The public client with which `hanse login` uses an issuer. Kubernetes does not have this field.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Login {
+    #[serde(rename = "clientID")]
+    pub(super) client_id: String,
+    pub(super) scopes: Vec<String>,
 }
 
 /// A token issuer and its accepted audiences.

@@ -1,5 +1,5 @@
 //! Access queries that Kubernetes has no API for: the workspaces that a user may enter, the exports that a user may
-//! bind, the subjects that may perform an action, and the regions that serve them all.
+//! bind, the subjects that may perform an action, the regions that serve them all, and the issuers to log in at.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -88,6 +88,14 @@ pub(super) fn regions(services: &Services) -> Response {
         Some(json!({"name": view.region, "server": shard["spec"]["baseURL"].as_str()?}))
     });
     json_page(json!({"items": Vec::from_iter(items)}).to_string().into())
+}
+
+/// Tells `hanse login` where to log in, and which authority verifies this API. The sender's name confirms a login, also
+/// while the home of `root` is away.
+pub(super) fn login(services: &Services, user: &User) -> Response {
+    let issuers = services.authenticator.login_issuers();
+    let page = json!({"issuers": issuers, "certificateAuthority": services.root_ca, "user": user.name});
+    json_page(page.to_string().into())
 }
 
 /// The logical clusters that may have an export on which the user has rights.

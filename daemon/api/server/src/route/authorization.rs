@@ -91,6 +91,10 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     {
         return Ok(Permit::to(RouteTarget::Host));
     }
+    // A user reads this page to get credentials.
+    if authenticated.request.kind == RequestKind::Login {
+        return Ok(Permit::to(RouteTarget::Host));
+    }
     if [Some(&*authenticated.user), desired.as_ref()].into_iter().flatten().any(|user| lifecycle_of(user).is_some()) {
         return Err(authenticated.refused("only virtual workspaces give the groups of initializers and terminators"));
     }
