@@ -67,6 +67,9 @@ pub(crate) enum ClientError {
         /// The connection's error.
         why: String,
     },
+    /// The Kubernetes API does not accept the credentials.
+    #[error("You must be logged in to the server (Unauthorized): renew the credentials of the kubeconfig")]
+    Unauthorized,
     /// The Kubernetes API refuses the request.
     #[error("{message}")]
     Status {

@@ -6,6 +6,7 @@ mod credentials;
 pub(crate) mod discovery;
 mod exchange;
 mod failover;
+pub(crate) mod web;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,6 +18,7 @@ use serde_json::Value;
 use crate::client::ClientError;
 use crate::kubeconfig::regions::Region;
 use crate::kubeconfig::{Context, Kubeconfig};
+pub(crate) use connection::block_on;
 use credentials::Credentials;
 pub(crate) use exchange::download;
 
@@ -57,6 +59,17 @@ impl std::fmt::Debug for Session {
 }
 
 impl Kube {
+    /// A client of a context that stands in no file. It forgets the context after a response with 401.
+    pub(crate) fn of(context: &Context) -> Self {
+        let session = Session { context: Some(context.clone()), reached: Some(context.clone()), ..Session::default() };
+        Self { session: Arc::new(Mutex::new(session)), ..Self::default() }
+    }
+
+    /// The kubeconfig, which need not exist yet.
+    pub(crate) fn kubeconfig_or_empty(&self) -> Result<Kubeconfig, ClientError> {
+        Kubeconfig::load_or_empty(self.kubeconfig.as_deref())
+    }
+
     /// Loads the kubeconfig files afresh.
     pub(crate) fn kubeconfig(&self) -> Result<Kubeconfig, ClientError> {
         Kubeconfig::load(self.kubeconfig.as_deref())

@@ -2,6 +2,7 @@
 
 pub(crate) mod regions;
 mod update;
+mod user;
 pub(crate) mod write;
 
 use std::fs::{self, File};
@@ -39,10 +40,18 @@ impl Kubeconfig {
         if let Some(path) = given.filter(|path| !path.as_os_str().is_empty()) {
             return Ok(Self { files: vec![(path.to_owned(), read(path)?)] });
         }
-        match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
-            Some(list) => Self::of_files(std::env::split_paths(&list)),
-            None => Self::of_files(std::env::home_dir().map(|home| home.join(".kube/config"))),
+        Self::of_files(default_paths())
+    }
+
+    /// Like [`Self::load`]. If no file exists, the first one counts as empty.
+    pub(crate) fn load_or_empty(given: Option<&Path>) -> Result<Self, ClientError> {
+        let given = given.filter(|path| !path.as_os_str().is_empty());
+        let paths = given.map_or_else(default_paths, |path| vec![path.to_owned()]);
+        let mut kubeconfig = Self::of_files(paths.clone())?;
+        if kubeconfig.files.is_empty() {
+            kubeconfig.files.extend(paths.into_iter().next().map(|path| (path, Value::Null)));
         }
+        Ok(kubeconfig)
     }
 
     fn of_files(paths: impl IntoIterator<Item = PathBuf>) -> Result<Self, ClientError> {
@@ -118,6 +127,13 @@ impl Context {
             "users": [{"name": user_name, "user": user}],
             "contexts": [{"name": name, "context": {"cluster": name, "user": user_name, "namespace": namespace}}],
         })
+    }
+}
+
+fn default_paths() -> Vec<PathBuf> {
+    match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+        Some(list) => std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect(),
+        None => Vec::from_iter(std::env::home_dir().map(|home| home.join(".kube/config"))),
     }
 }
 

@@ -25,6 +25,7 @@ mod grant;
 mod kube;
 mod kubeconfig;
 mod kubeconfig_command;
+mod login;
 mod members;
 mod output;
 mod region;
@@ -189,6 +190,13 @@ enum Command {
         #[command(subcommand)]
         command: RestoreCommand,
     },
+    /// Log in at the federation's OIDC issuer, and write a kubeconfig that renews itself
+    Login(login::Login),
+    /// End the login of a context: revoke its refresh token, and delete its tokens
+    Logout(login::Logout),
+    /// The credential plugin of `hanse login`: prints a token for kubectl
+    #[command(hide = true)]
+    Credential { id: String },
     /// Enter, show, create and delete workspaces, as the user of your kubeconfig
     Ws(ws::Ws),
     /// Print a kubeconfig for CI or GitOps, or keep a context for each region in your own
@@ -287,6 +295,9 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Debug => show(&pretty(&debug::in_snake_case(client.ask(&json!({"request": "debug"}))?)))?,
         Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
+        Command::Login(login) => show(&login.run(as_json)?)?,
+        Command::Logout(logout) => show(&logout.run(as_json)?)?,
+        Command::Credential { id } => output::show(&login::plugin::run(id)?)?,
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
         Command::Kubeconfig(command) => show(&command.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,

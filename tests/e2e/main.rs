@@ -28,6 +28,7 @@ mod kubectl;
 mod laptop;
 mod lineage;
 mod load;
+mod login;
 mod lost;
 mod malformed;
 mod members;

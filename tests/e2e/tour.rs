@@ -17,14 +17,14 @@ use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 use tempfile::TempDir;
 
-struct Step {
-    command: String,
-    expected: Vec<String>,
+pub(crate) struct Step {
+    pub(crate) command: String,
+    pub(crate) expected: Vec<String>,
 }
 
 /// The steps of a page between its two marks: `$ command`, then words that its output must hold in this order.
 /// `...` stands for anything, and so does a [volatile](is_volatile) word.
-fn steps(page: &str) -> Result<Vec<Step>> {
+pub(crate) fn steps(page: &str) -> Result<Vec<Step>> {
     let tour = page.split("<!-- tour -->").nth(1).context("the page has a tour")?;
     let mut steps: Vec<Step> = Vec::new();
     let mut inside = false;
@@ -56,7 +56,7 @@ fn is_volatile(word: &str, listed: &str) -> bool {
 }
 
 /// The first expected word that the output lacks, if the words are searched in their order.
-fn first_missing<'a>(expected: &'a [String], mut output: &str) -> Option<&'a str> {
+pub(crate) fn first_missing<'a>(expected: &'a [String], mut output: &str) -> Option<&'a str> {
     for word in expected.iter().flat_map(|line| line.split("...")).flat_map(str::split_whitespace) {
         let Some((_, rest)) = output.split_once(word) else { return Some(word) };
         output = rest;

@@ -59,7 +59,7 @@ pub(super) fn client(mut config: Config, credentials: Credentials) -> Result<Cli
 }
 
 /// Runs a future to completion. Safe to call inside another runtime, as `hanse agent` does.
-pub(super) fn block_on<T: Send>(work: impl Future<Output = Result<T, String>> + Send) -> Result<T, String> {
+pub(crate) fn block_on<T: Send>(work: impl Future<Output = Result<T, String>> + Send) -> Result<T, String> {
     static RUNTIME: LazyLock<std::io::Result<Runtime>> =
         LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build());
     let runtime = RUNTIME.as_ref().map_err(ToString::to_string)?;

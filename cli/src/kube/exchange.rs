@@ -78,9 +78,7 @@ pub(super) fn decode(request: &Request<'_>, response: &Response<Vec<u8>>) -> Res
     let (code, body) = (response.status(), serde_json::from_slice::<Value>(response.body()));
     match body {
         Ok(body) if code.is_success() => Ok(body),
-        _ if code == StatusCode::UNAUTHORIZED => Err(ClientError::Refused(
-            "You must be logged in to the server (Unauthorized): renew the credentials of the kubeconfig".to_owned(),
-        )),
+        _ if code == StatusCode::UNAUTHORIZED => Err(ClientError::Unauthorized),
         Ok(status) if status["kind"] == "Status" => {
             let text = |field: &str| status[field].as_str().unwrap_or(code.as_str());
             // The message can come from a tenant's webhook. Its lines are marked, so that none looks like this
@@ -123,12 +121,22 @@ pub(crate) fn download(url: &str) -> Result<Vec<u8>, ClientError> {
 /// Sends a request without retries and without a timeout.
 pub(super) async fn once(client: &Client, request: &Request<'_>) -> Result<Response<Vec<u8>>, Silence> {
     let mut builder = http::Request::builder().method(&request.method).uri(request.path).header(ACCEPT, request.accept);
-    builder = builder.header(USER_AGENT, concat!("hanse/", env!("CARGO_PKG_VERSION")));
     let mut body = Vec::new();
     if !request.body.is_null() {
         builder = builder.header(CONTENT_TYPE, super::JSON);
         body = request.body.to_string().into_bytes();
     }
+    transfer(client, builder, body, RESPONSE_BYTES_MAX).await
+}
+
+/// Like [`once`], for a body of any media type.
+pub(super) async fn transfer(
+    client: &Client,
+    builder: http::request::Builder,
+    body: Vec<u8>,
+    response_bytes_max: usize,
+) -> Result<Response<Vec<u8>>, Silence> {
+    let builder = builder.header(USER_AGENT, concat!("hanse/", env!("CARGO_PKG_VERSION")));
     let response = client.send(builder.body(body.into()).map_err(explained)?).await.map_err(|error| match error {
         kube_client::Error::Service(error) => Silence {
             why: explained(&*error),
@@ -137,7 +145,7 @@ pub(super) async fn once(client: &Client, request: &Request<'_>) -> Result<Respo
         error => explained(error).into(),
     })?;
     let (head, body) = response.into_parts();
-    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| explained(&*error))?;
+    let body = Limited::new(body, response_bytes_max).collect().await.map_err(|error| explained(&*error))?;
     Ok(Response::from_parts(head, body.to_bytes().into()))
 }
 

@@ -31,8 +31,7 @@ impl Region {
     }
 
     fn is_plain(&self) -> bool {
-        let host = self.server.strip_prefix("https://").filter(|host| !host.contains('@'));
-        host.is_some_and(|host| host.parse::<Authority>().is_ok())
+        plain_host(&self.server).is_some()
             && self.name.starts_with(|first: char| first.is_ascii_alphanumeric())
             && self.name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
     }
@@ -64,21 +63,32 @@ impl Context {
     /// A kubeconfig with this user and workspace, and a context for each region. The first region's is the current one.
     /// Without regions, or without an authority for them, it has this context alone.
     pub(crate) fn for_regions(&self, regions: &[Region]) -> Value {
-        let mut sorted = regions.to_vec();
-        sorted.sort_by(|a, b| a.name.cmp(&b.name));
-        let mut contexts = regions.iter().filter_map(|region| {
-            let mut context = Self { name: region.name.clone(), ..self.at(region).ok()? };
-            note(&mut context.cluster, &sorted);
-            Some(context)
-        });
+        let mut contexts = self.per_region(regions).into_iter();
         let mut content = contexts.next().as_ref().unwrap_or(self).to_kubeconfig();
         contexts.for_each(|context| insert(&mut content, &context.name, &context));
         content
     }
 
+    /// This user and workspace at each region, under the region's name. Empty without an authority for them.
+    pub(crate) fn per_region(&self, regions: &[Region]) -> Vec<Self> {
+        let mut sorted = regions.to_vec();
+        sorted.sort_by(|a, b| a.name.cmp(&b.name));
+        let contexts = regions.iter().filter_map(|region| {
+            let mut context = Self { name: region.name.clone(), ..self.at(region).ok()? };
+            note(&mut context.cluster, &sorted);
+            Some(context)
+        });
+        contexts.collect()
+    }
+
     pub(crate) fn has_authority(&self) -> bool {
         self.cluster["certificate-authority-data"].is_string() && self.cluster["insecure-skip-tls-verify"] != true
     }
+}
+
+/// The host and port of `https://HOST:PORT`. `None` for a URL with another scheme, a user or a path.
+pub(crate) fn plain_host(server: &str) -> Option<&str> {
+    server.strip_prefix("https://").filter(|host| !host.contains('@') && host.parse::<Authority>().is_ok())
 }
 
 /// The regions that a cluster lists. The list is void once the cluster's server has been changed to an unknown one.

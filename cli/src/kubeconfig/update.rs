@@ -43,7 +43,7 @@ impl Kubeconfig {
     }
 
     /// The path in the server's URL of a region's context; `None` if the name is free.
-    fn place_of(&self, name: &str, region: &Region) -> Result<Option<String>, ClientError> {
+    pub(super) fn place_of(&self, name: &str, region: &Region) -> Result<Option<String>, ClientError> {
         let context = self.entry("context", name).map(|(_, context)| context);
         let cluster = self.entry("cluster", context.as_ref().map_or(name, |context| text(&context["cluster"])));
         match (&context, cluster.as_ref().map(|(_, cluster)| split_server(cluster))) {

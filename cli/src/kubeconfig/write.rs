@@ -72,7 +72,7 @@ pub(super) fn save(path: &Path, content: &Value) -> Result<(), ClientError> {
     replace(path, &text(content)).map_err(|source| ClientError::File { path: path.to_owned(), source })
 }
 
-/// Returns the fields of a `cluster`, a `context` or an `extension`. Creates the entry if there is none of this name.
+/// Returns the fields of a `cluster`, `context`, `user` or `extension`. Creates the entry if there is none of this name.
 pub(super) fn entry<'a>(content: &'a mut Value, kind: &str, name: &str) -> &'a mut Value {
     let list = &mut content[format!("{kind}s")];
     let mut entries = list.as_array().cloned().unwrap_or_default();

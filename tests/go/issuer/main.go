@@ -1,4 +1,5 @@
-// Command issuer is an OpenID Connect issuer on loopback: discovery and keys over HTTPS, signatures by Go's standard library.
+// Command issuer is a stand-in for an OpenID Connect issuer on loopback: discovery and keys over HTTPS, signatures by Go's standard
+// library, and the logins of login.go.
 //
 // It prints its URL and certificate as one line of JSON. For each line {"alg", "claims"} on its standard input it replaces its key by a
 // new one of that algorithm, and prints a token as a JSON string. It ends with its standard input.
@@ -38,10 +39,7 @@ func sign(algorithm, message string) (object, []byte) {
 	digest, size := hasher.Sum(nil), hash.Size()
 	if curve, found := map[string]elliptic.Curve{"ES256": elliptic.P256(), "ES384": elliptic.P384()}[algorithm]; found {
 		key := must(ecdsa.GenerateKey(curve, rand.Reader))
-		point := must(key.PublicKey.Bytes())[1:]
-		r, s, err := ecdsa.Sign(rand.Reader, key, digest)
-		signature := append(must(r, err).FillBytes(make([]byte, size)), s.FillBytes(make([]byte, size))...)
-		return object{"kty": "EC", "crv": curve.Params().Name, "x": encode(point[:size]), "y": encode(point[size:])}, signature
+		return publicHalf(key), signDigest(key, digest)
 	}
 	key := must(rsa.GenerateKey(rand.Reader, 2048))
 	var options crypto.SignerOpts = hash
@@ -51,13 +49,29 @@ func sign(algorithm, message string) (object, []byte) {
 	return object{"kty": "RSA", "n": encode(key.N.Bytes()), "e": "AQAB"}, must(key.Sign(rand.Reader, digest, options))
 }
 
+func publicHalf(key *ecdsa.PrivateKey) object {
+	point := must(key.PublicKey.Bytes())[1:]
+	return object{"kty": "EC", "crv": key.Params().Name, "x": encode(point[:len(point)/2]), "y": encode(point[len(point)/2:])}
+}
+
+// signDigest needs a digest of the curve's size.
+func signDigest(key *ecdsa.PrivateKey, digest []byte) []byte {
+	r, s, err := ecdsa.Sign(rand.Reader, key, digest)
+	return append(must(r, err).FillBytes(make([]byte, len(digest))), s.FillBytes(make([]byte, len(digest)))...)
+}
+
 func main() {
 	var published atomic.Value
+	loginKey := serveLogins()
 	http.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, r *http.Request) {
-		json.NewEncoder(w).Encode(object{"issuer": "https://" + r.Host, "jwks_uri": "https://" + r.Host + "/keys"})
+		own := "https://" + r.Host
+		json.NewEncoder(w).Encode(object{
+			"issuer": own, "jwks_uri": own + "/keys", "authorization_endpoint": own + "/authorize?tenant=a", "token_endpoint": own + "/token",
+			"device_authorization_endpoint": own + "/device", "revocation_endpoint": own + "/revoke",
+		})
 	})
 	http.HandleFunc("GET /keys", func(w http.ResponseWriter, _ *http.Request) {
-		json.NewEncoder(w).Encode(object{"keys": []any{published.Load()}})
+		json.NewEncoder(w).Encode(object{"keys": []any{published.Load(), loginKey}})
 	})
 	server := httptest.NewTLSServer(http.DefaultServeMux)
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
