@@ -132,6 +132,9 @@ impl BackupCommand {
             (Err(ClientError::Regions { .. }), Self::Workspace { path, .. }) => {
                 client.in_region(&home(client, path)?)?
             }
+            (Ok(_), Self::Workspace { path, region: None, .. }) if client.is_remote() => {
+                client.in_region(&home(client, path)?)?
+            }
             (chosen, _) => chosen?,
         };
         let ((head, whole), answer) = fetch(client, &request, file, form)?;

@@ -12,13 +12,17 @@ use hanse_usage::{INSTALLED, STATE_DIRECTORY};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Sends requests to daemons over their admin sockets.
+use crate::remote::Remote;
+
+/// Sends requests to daemons over their admin sockets, or through the API.
 #[derive(Debug, Clone)]
 pub(crate) struct Client {
     socket: Option<PathBuf>,
     data_dir: PathBuf,
     /// Sockets to be tried before all others.
     first: Vec<PathBuf>,
+    /// Replaces the sockets.
+    remote: Option<Remote>,
 }
 
 /// The error of a command. The messages say what to type next.
@@ -145,7 +149,17 @@ impl ClientError {
 impl Client {
     /// Creates a client for one socket, or else for the first daemon in the directory that responds.
     pub(crate) fn new(socket: Option<PathBuf>, data_dir: PathBuf) -> Self {
-        Self { socket, data_dir, first: Vec::new() }
+        Self { socket, data_dir, first: Vec::new(), remote: None }
+    }
+
+    /// Returns a client that uses the API instead, if there is a `remote`.
+    pub(crate) fn or_remote(&self, remote: Option<Remote>) -> Self {
+        Self { remote, ..self.clone() }
+    }
+
+    /// Whether requests go through the API.
+    pub(crate) fn is_remote(&self) -> bool {
+        self.remote.is_some()
     }
 
     /// Returns a client that tries these daemons first, if their sockets are in the directory. An explicitly given
@@ -164,6 +178,9 @@ impl Client {
     /// A [`ClientError`]: no daemon responds, the daemon refuses, the outcome is unknown, or the response cannot be
     /// parsed.
     pub(crate) fn ask(&self, request: &Value) -> Result<Value, ClientError> {
+        if let Some(remote) = &self.remote {
+            return remote.ask(request, is_question(request));
+        }
         let mut failure = ClientError::NoSocket { path: self.data_dir.clone() };
         let mut left = Vec::new();
         for path in self.sockets()? {
@@ -198,9 +215,13 @@ impl Client {
     /// # Errors
     /// A [`ClientError`]: no daemon responds, the daemon refuses, or the response cannot be parsed.
     pub(crate) fn open(&self, request: &Value) -> Result<(Value, BufReader<UnixStream>), ClientError> {
-        // No fallback to another daemon: the next one may belong to another region.
-        let path = self.answering()?;
-        let (line, stream) = exchange(&path, request).map_err(|source| ClientError::NoAnswer { path, source })?;
+        let (line, stream) = if let Some(remote) = &self.remote {
+            first_line(remote.open(request)?).map_err(ClientError::Broken)?
+        } else {
+            // No fallback to another daemon: the next one may belong to another region.
+            let path = self.answering()?;
+            exchange(&path, request).map_err(|source| ClientError::NoAnswer { path, source })?
+        };
         let answer = judged(&line)?;
         for set in [UnixStream::set_read_timeout, UnixStream::set_write_timeout] {
             set(stream.get_ref(), Some(FILE_PATIENCE)).map_err(ClientError::Broken)?;
@@ -241,6 +262,9 @@ impl Client {
     /// # Errors
     /// No responding daemon belongs to the region.
     pub(crate) fn in_region(&self, region: &str) -> Result<Self, ClientError> {
+        if let Some(remote) = &self.remote {
+            return Ok(self.or_remote(Some(remote.of_region(Some(region))?)));
+        }
         self.all_in_region(region)?.next().ok_or_else(|| self.no_region(region))
     }
 
@@ -253,7 +277,10 @@ impl Client {
             let answer = exchange(path, &version()).ok().and_then(|(line, _)| judged(&line).ok());
             answer.is_some_and(|answer| answer["region"] == region && gone(&answer).is_none())
         };
-        Ok(self.sockets()?.into_iter().filter(is_of_region).map(|path| Self { socket: Some(path), ..self.clone() }))
+        let (remote, sockets) =
+            if self.is_remote() { (self.in_region(region).ok(), Vec::new()) } else { (None, self.sockets()?) };
+        let local = sockets.into_iter().filter(is_of_region).map(|path| Self { socket: Some(path), ..self.clone() });
+        Ok(local.chain(remote))
     }
 
     /// The error for a region of which no daemon responds.
@@ -271,6 +298,9 @@ impl Client {
     pub(crate) fn of_region(&self, region: Option<&str>) -> Result<Self, ClientError> {
         if let Some(region) = region {
             return self.in_region(region);
+        }
+        if let Some(remote) = &self.remote {
+            return Ok(self.or_remote(Some(remote.of_region(None)?)));
         }
         if self.socket.is_some() {
             return Ok(self.clone());
@@ -344,12 +374,15 @@ fn gone(version: &Value) -> Option<&str> {
     version.get("gone").and_then(Value::as_str)
 }
 
+fn is_question(request: &Value) -> bool {
+    request["request"].as_str().is_some_and(|name| QUESTIONS.contains(&name))
+}
+
 /// Sends a request to one daemon and returns the response line. [`ClientError::NoAnswer`] guarantees that nothing has
 /// changed.
 fn put(path: &Path, request: &Value) -> Result<String, ClientError> {
     let silent = |source| ClientError::NoAnswer { path: path.to_owned(), source };
-    let is_question = request["request"].as_str().is_some_and(|name| QUESTIONS.contains(&name));
-    if is_question {
+    if is_question(request) {
         return exchange(path, request).map(|(line, _)| line).map_err(silent);
     }
     exchange(path, &version()).map_err(silent)?;
@@ -397,9 +430,13 @@ fn sockets_in(directory: &Path) -> Vec<PathBuf> {
 
 fn exchange(path: &Path, request: &Value) -> io::Result<(String, BufReader<UnixStream>)> {
     let mut stream = UnixStream::connect(path)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_write_timeout(Some(PATIENCE))?;
     writeln!(stream, "{request}")?;
+    first_line(stream)
+}
+
+fn first_line(stream: UnixStream) -> io::Result<(String, BufReader<UnixStream>)> {
+    stream.set_read_timeout(Some(PATIENCE))?;
     let mut stream = BufReader::new(stream);
     let line = line_of(&mut stream).map_err(|error| match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {

@@ -1,6 +1,7 @@
 //! A blocking client of the Kubernetes API, acting as the kubeconfig's user. Paths are relative to the host:
 //! `/clusters/root/apis`.
 
+pub(crate) mod admin;
 mod connection;
 mod credentials;
 pub(crate) mod discovery;

@@ -2,7 +2,8 @@
 //!
 //! It speaks the admin protocol over a daemon's Unix socket: one line of JSON to the daemon, one line back. That daemon
 //! collects all information about other daemons. The CLI knows nothing of the daemon's internals, but links the schema
-//! crate, so that it validates files as the daemon does.
+//! crate, so that it validates files as the daemon does. On another machine, [`remote`] sends some of these requests
+//! through the API.
 //!
 //! The commands for users ([`ws`], [`grant`], [`who_can`], [`api`]) speak the Kubernetes API instead, through [`kube`],
 //! over the agent's transport.
@@ -29,6 +30,7 @@ mod login;
 mod members;
 mod output;
 mod region;
+mod remote;
 mod restore;
 mod status;
 mod survival;
@@ -63,6 +65,7 @@ use crate::tree::Tree;
 /// Manages a Hanse federation: its regions, daemons and backups; its workspaces, grants, APIs and mounted clusters.
 #[derive(Debug, Parser)]
 #[command(name = "hanse", version = hanse_usage::VERSION, max_term_width = 100, after_help = EXAMPLES, arg_required_else_help = true)]
+#[command(mut_subcommands = remote::with_flags)]
 struct Arguments {
     /// Admin socket of the daemon to ask
     #[arg(long, global = true, help_heading = "Global options", value_name = "PATH", env = "HANSE_SOCKET")]
@@ -82,6 +85,9 @@ struct Arguments {
     output: Form,
     #[command(subcommand)]
     command: Command,
+    /// Set if the command goes through the API.
+    #[arg(skip)]
+    remote: Option<remote::Remote>,
 }
 
 impl Arguments {
@@ -97,6 +103,8 @@ impl Arguments {
         if is_default && !arguments.data_dir.exists() && Path::new(STATE_DIRECTORY).exists() {
             arguments.data_dir = STATE_DIRECTORY.into();
         }
+        let is_local = !is_default || arguments.socket.is_some() || arguments.data_dir.exists();
+        arguments.remote = remote::Remote::chosen(&matches, is_local).map_err(|error| error.format(&mut command))?;
         Ok(arguments)
     }
 }
@@ -271,7 +279,7 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<End, ClientError> {
-    let client = Client::new(arguments.socket.clone(), arguments.data_dir.clone());
+    let client = Client::new(arguments.socket.clone(), arguments.data_dir.clone()).or_remote(arguments.remote.clone());
     let form = arguments.output;
     let (as_json, show) = (form.is_data(), |text: &str| output::show(&form.rewritten(text)));
     match &arguments.command {

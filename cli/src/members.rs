@@ -394,6 +394,9 @@ fn progress(members: &Members, name: &str) -> String {
 fn home_of(client: &Client, name: &str) -> Result<Client, ClientError> {
     let (_, members) = Members::fetch(client)?;
     let Some(region) = members.member(name).map(|member| member.region.clone()) else { return Ok(client.clone()) };
+    if client.is_remote() {
+        return client.in_region(&region);
+    }
     let neighbours = members.members.iter().filter(|member| member.region == region && member.reachable);
     // The member itself comes last: it may be about to be removed.
     let mut names: Vec<&str> = neighbours.map(|member| &*member.name).collect();

@@ -1,6 +1,6 @@
-//! The administrative interface of a daemon: the admin socket and `/metrics`.
+//! The administrative interface of a daemon: the admin socket, `/admin` and `/metrics`.
 //!
-//! Reading order: [`socket`], [`overview`], [`survival`], [`diagnosis`], [`explain`], [`metrics`], [`site_metrics`],
+//! Reading order: [`socket`], [`remote`], [`overview`], [`survival`], [`diagnosis`], [`explain`], [`metrics`], [`site_metrics`],
 //! [`debug`], [`takeover`]; for file transfers [`frames`], [`files`], [`backup`], [`restore_workspace`], [`custody`]. `agreement` compares the
 //! states of a region's replicas.
 
@@ -14,6 +14,7 @@ pub(crate) mod files;
 pub(crate) mod frames;
 pub(crate) mod metrics;
 pub(crate) mod overview;
+pub(crate) mod remote;
 pub(crate) mod restore_workspace;
 pub(crate) mod site_metrics;
 pub(crate) mod socket;

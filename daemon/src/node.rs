@@ -35,6 +35,7 @@ use crate::admin::backup::Backups;
 use crate::admin::files::Files;
 use crate::admin::metrics::Sources;
 use crate::admin::overview::{Overview, Views};
+use crate::admin::remote::Remote;
 use crate::admin::restore_workspace::Restorer;
 use crate::config::Config;
 use crate::keys::credentials::CredentialsState;
@@ -175,7 +176,7 @@ impl Node {
         };
         let api = Api::new(api_config, Arc::clone(&federation), Arc::clone(&clock), Arc::clone(&random));
         let files = files(&config, &group, &federation, &api, &clock);
-        show(sources, &api, &overview);
+        show(sources, &api, &overview, &files);
         Self {
             config,
             clock,
@@ -345,8 +346,9 @@ fn held(fence: &Fence) -> (Arc<dyn Home>, Option<Hold>) {
     (Arc::new(HeldHome { home, is_serving: fence.is_serving.subscribe() }), hold)
 }
 
-/// Connects `/metrics` and `hanse debug` to their sources.
-fn show(sources: Sources, api: &Arc<Api>, overview: &Overview) {
+/// Connects `/metrics`, `/admin` and `hanse debug` to their sources.
+fn show(sources: Sources, api: &Arc<Api>, overview: &Arc<Overview>, files: &Arc<Files>) {
+    api.set_admin(Box::new(Remote::new(Arc::<Overview>::clone(overview), files)));
     let sources = Arc::new(sources);
     sources.api.get_or_init(|| Arc::downgrade(api));
     overview.attach(Arc::clone(&sources));

@@ -4,6 +4,7 @@
 
 mod accidents;
 mod address;
+mod administration;
 mod anew;
 mod audit;
 mod away;

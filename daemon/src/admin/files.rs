@@ -1,4 +1,4 @@
-//! File transfers over the admin socket: backup downloads, and uploads of backups to restore a workspace from.
+//! File transfers over the admin socket or `/admin`: backup downloads, and uploads of backups to restore a workspace from.
 
 use std::fs;
 use std::io;
@@ -31,22 +31,26 @@ impl Files {
     }
 
     /// Sends a backup: one line with its header, then its bytes in frames. If the backup cannot start, sends one line
-    /// with the error.
+    /// with the error. Returns the last line.
     ///
     /// # Errors
     /// The client has disconnected or stopped reading.
-    pub(crate) async fn give(&self, options: BackupOptions, output: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    pub(crate) async fn give(
+        &self,
+        options: BackupOptions,
+        output: &mut (impl AsyncWrite + Unpin),
+    ) -> io::Result<Value> {
         match self.backups.begin(options).await {
             Ok(BackupStream { head, left_out, mut chunks }) => {
                 let head = serde_json::to_value(head).map_err(io::Error::other)?;
-                line(output, &json!({"head": head, "left_out": left_out})).await?;
+                line(output, json!({"head": head, "left_out": left_out})).await?;
                 frames::send(output, &mut chunks).await
             }
-            Err(why) => line(output, &json!({ "error": why })).await,
+            Err(why) => line(output, json!({ "error": why })).await,
         }
     }
 
-    /// Signals readiness, receives the file, restores the workspace in it, and sends the result.
+    /// Signals readiness, receives the file, restores the workspace in it, and sends and returns the result.
     ///
     /// # Errors
     /// The client has disconnected.
@@ -56,26 +60,26 @@ impl Files {
         unready: BoxFuture<'_, Option<String>>,
         input: &mut (impl AsyncRead + Unpin),
         output: &mut (impl AsyncWrite + Unpin),
-    ) -> io::Result<()> {
+    ) -> io::Result<Value> {
         let Ok(_bringing) = self.bringing.try_lock() else {
-            return line(output, &json!({"error": "another workspace is being restored here: wait until it is done"}))
+            return line(output, json!({"error": "another workspace is being restored here: wait until it is done"}))
                 .await;
         };
         let path = match self.place() {
             Ok(path) => path,
             Err(error) => {
                 let why = format!("{} cannot be used: {error}: free some space there", self.directory.display());
-                return line(output, &json!({ "error": why })).await;
+                return line(output, json!({ "error": why })).await;
             }
         };
-        line(output, &json!({"ready": true})).await?;
+        line(output, json!({"ready": true})).await?;
         let response = match frames::receive(input, &path, FILE_BYTES_MAX).await {
             Ok(()) => self.restorer.restore(path.clone(), to, options, unready).await,
             Err(error) => Err(format!("the file did not arrive: {error}")),
         };
         // A file that cannot be removed now is removed before the next upload.
         fs::remove_file(&path).unwrap_or_default();
-        line(output, &response.unwrap_or_else(|why| json!({ "error": why }))).await
+        line(output, response.unwrap_or_else(|why| json!({ "error": why }))).await
     }
 
     /// Empties the upload directory and returns the path for one file.
@@ -88,9 +92,10 @@ impl Files {
     }
 }
 
-async fn line(output: &mut (impl AsyncWrite + Unpin), value: &Value) -> io::Result<()> {
+async fn line(output: &mut (impl AsyncWrite + Unpin), value: Value) -> io::Result<Value> {
     output.write_all(&Bytes::from(format!("{value}\n"))).await?;
-    output.flush().await
+    output.flush().await?;
+    Ok(value)
 }
 
 /// Size limit of an uploaded workspace backup: a group's limit for staged objects, plus the file's overhead.

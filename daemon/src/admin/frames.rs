@@ -17,14 +17,14 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-/// Writes the chunks of a file, then the result.
+/// Writes the chunks of a file, then the result, which it returns.
 ///
 /// # Errors
 /// The peer has disconnected or stopped reading.
 pub(crate) async fn send(
     output: &mut (impl AsyncWrite + Unpin),
     chunks: &mut mpsc::Receiver<io::Result<Bytes>>,
-) -> io::Result<()> {
+) -> io::Result<Value> {
     let end = loop {
         match chunks.recv().await {
             Some(Ok(chunk)) => {
@@ -36,7 +36,8 @@ pub(crate) async fn send(
             None => break json!({"done": true}),
         }
     };
-    finish(output, &end).await
+    finish(output, &end).await?;
+    Ok(end)
 }
 
 /// Writes the end marker of a file and the result.

@@ -19,7 +19,7 @@ use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::unix::WriteHalf;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, watch};
@@ -276,14 +276,8 @@ async fn converse(
     let mut reader = BufReader::new(reader);
     timeout(TIMEOUT, (&mut reader).take(REQUEST_BYTES_MAX).read_line(&mut line)).await??;
     match (parse(&line), files) {
-        (Ok(Request::Backup { workspace, recursive, parcel }), Some(files)) => {
-            let options = workspace.map_or(BackupOptions::Region, |path| BackupOptions::Workspace { path, recursive });
-            files.give(parcel.map_or(options, BackupOptions::Parcel), &mut writer).await?;
-            writer.shutdown().await
-        }
-        (Ok(Request::Restore { to, options }), Some(files)) => {
-            Box::pin(files.take((to.as_str(), &options), administration.unready(), &mut reader, &mut writer)).await?;
-            writer.shutdown().await
+        (Ok(request @ (Request::Backup { .. } | Request::Restore { .. })), Some(files)) => {
+            transfer(request, administration, files, &mut reader, &mut writer).await.map(drop)
         }
         (parsed, _) => {
             let response = async {
@@ -301,6 +295,31 @@ async fn converse(
             timeout(TIMEOUT, response).await?
         }
     }
+}
+
+/// Sends a backup, or receives and restores one. Returns the last line that the client was sent.
+///
+/// # Errors
+/// The client has disconnected or stalled, or the request has no file.
+pub(crate) async fn transfer(
+    request: Request,
+    administration: &dyn Administration,
+    files: &Files,
+    input: &mut (impl AsyncRead + Unpin),
+    output: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<Value> {
+    let last = match request {
+        Request::Backup { workspace, recursive, parcel } => {
+            let options = workspace.map_or(BackupOptions::Region, |path| BackupOptions::Workspace { path, recursive });
+            files.give(parcel.map_or(options, BackupOptions::Parcel), output).await?
+        }
+        Request::Restore { to, options } => {
+            Box::pin(files.take((to.as_str(), &options), administration.unready(), input, output)).await?
+        }
+        _ => return Err(io::ErrorKind::InvalidInput.into()),
+    };
+    output.shutdown().await?;
+    Ok(last)
 }
 
 /// Resolves when the client has closed the connection. A client that has only shut down its sending half still waits

@@ -229,6 +229,8 @@ pub enum RequestKind {
     Top,
     /// `/metrics`: the daemon's metrics.
     Metrics,
+    /// `/admin/<name>`: a command of the federation's administrators. [`Request::rest`] names it.
+    Admin,
     /// `/access/agents`: the data for an agent's invitation.
     AgentPlace,
     /// `/agents/<name>/…`: a request from a cluster's agent.
@@ -468,6 +470,8 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["healthz", check @ ..] => health(Probe::Healthz, check)?,
         ["livez", check @ ..] => health(Probe::Livez, check)?,
         ["readyz", check @ ..] => health(Probe::Readyz, check)?,
+        ["admin", _] if *target == Target::Host && method == http::Method::POST => return Ok(RequestKind::Admin),
+        ["admin", _] if *target == Target::Host => RequestKind::Admin,
         ["metrics"] if *target == Target::Host => RequestKind::Metrics,
         ["metrics"] => {
             return Err(ApiError::NotImplemented("metrics are served at the host only".to_owned()));

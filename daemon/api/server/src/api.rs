@@ -30,6 +30,7 @@ use crate::host_name;
 use crate::internal;
 use crate::pages;
 use crate::route;
+use crate::route::admin::{self, AdminHandler};
 use crate::route::attribution::Attribution;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::{Permit, RouteTarget};
@@ -81,6 +82,8 @@ pub struct Api {
     pulse: Pulse,
     /// Writes the metrics of the rest of the daemon.
     daemon_metrics: OnceLock<MetricsWriter>,
+    /// Serves `/admin`.
+    admin: OnceLock<Box<dyn AdminHandler>>,
     /// The liveness checks.
     live: Vec<Check>,
     /// The readiness checks: the daemon's, and that the server is not stopping.
@@ -144,6 +147,7 @@ impl Api {
             fairness,
             pulse: Pulse::default(),
             daemon_metrics: OnceLock::new(),
+            admin: OnceLock::new(),
             live: vec![Check::ping()],
             ready,
         })
@@ -399,6 +403,10 @@ impl Api {
         if let Some(record) = &mut info.record {
             record.read_request(authenticated.body).await?;
         }
+        if authenticated.request.kind == RequestKind::Admin {
+            let handler = self.admin.get().ok_or(ApiError::NoSuchPath)?;
+            return Box::pin(admin::respond(&self.services, &**handler, &authenticated)).await;
+        }
         if !pages::has(&authenticated.request.kind) {
             return route::route(&self.services, &self.admission, authenticated, permit).await;
         }
@@ -485,6 +493,11 @@ impl Api {
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.
     pub fn add_metrics(&self, writer: MetricsWriter) {
         self.daemon_metrics.get_or_init(|| writer);
+    }
+
+    /// Serves the administrators' commands at `/admin`. Only the first call has an effect.
+    pub fn set_admin(&self, handler: Box<dyn AdminHandler>) {
+        self.admin.get_or_init(|| handler);
     }
 
     /// Enables the audit log. Call it before serving; only the first call has an effect.

@@ -46,4 +46,4 @@ mod websocket;
 mod window_updates;
 
 pub mod audit;
-mod route;
+pub mod route;

@@ -1,6 +1,7 @@
 //! Routes a request to the home of its logical cluster: serves it here, or forwards it to another region.
 
 mod access_pages;
+pub mod admin;
 mod agent;
 pub(crate) mod attribution;
 pub(crate) mod authenticated_request;

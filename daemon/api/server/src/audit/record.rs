@@ -46,6 +46,7 @@ pub(crate) struct Record {
     clock: Arc<dyn Clock>,
     detail: Detail,
     resource: Option<ResourcePath>,
+    is_admin: bool,
     event: Value,
     last_stage: Stage,
     /// `None` for a secret, which an annotation could quote.
@@ -93,6 +94,7 @@ impl Record {
             event: first_event(arrival, &attributes, detail.level),
             detail,
             resource: resource.cloned(),
+            is_admin: kind == Some(&RequestKind::Admin),
             last_stage: Stage::ResponseComplete,
             annotations: (!is_secret).then(Annotations::default),
         });
@@ -154,7 +156,7 @@ impl Record {
         self.last_stage = Stage::Panic;
     }
 
-    /// Records the response. The record of a watch lives until its stream ends.
+    /// Records the response. The record of a watch, or of an administrator's transfer, lives until its stream ends.
     pub(crate) fn finish(mut self: Box<Self>, response: Result<Response, ApiError>) -> Result<Response, ApiError> {
         let response = response.inspect_err(|failure| {
             let mut status =
@@ -165,8 +167,9 @@ impl Record {
             self.event["responseStatus"] = status;
         })?;
         self.event["responseStatus"] = json!({"metadata": {}, "code": response.status().as_u16()});
+        let is_transfer = self.is_admin && response.status() == http::StatusCode::SWITCHING_PROTOCOLS;
         Ok(match self.resource.as_ref().map(|path| path.verb) {
-            Some(Verb::Watch) => {
+            verb if is_transfer || verb == Some(Verb::Watch) => {
                 self.log(Stage::ResponseStarted);
                 response.map(|stream| stream.holding(self))
             }

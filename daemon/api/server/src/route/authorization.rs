@@ -110,6 +110,9 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     if matches!(authenticated.request.kind, RequestKind::Mounted | RequestKind::Agent(..)) {
         return Box::pin(of_mount(services, authenticated, desired.as_ref())).await.map(Permit::to);
     }
+    if authenticated.request.kind == RequestKind::Admin {
+        return super::admin::authorize(authenticated).map(|()| Permit::to(RouteTarget::Host));
+    }
     if authenticated.request.export.is_some() {
         return Box::pin(of_provider(services, authenticated, desired.as_ref())).await;
     }
