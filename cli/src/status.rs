@@ -257,7 +257,10 @@ impl Daemon {
             number(self.applied),
             number(self.snapshot),
             number(self.revision),
-            self.tree.as_ref().map_or_else(dash, |tree| tree.digest.chars().take(DIGEST_CHARACTERS).collect()),
+            self.tree
+                .as_ref()
+                .filter(|tree| !tree.digest.is_empty())
+                .map_or_else(dash, |tree| tree.digest.chars().take(DIGEST_CHARACTERS).collect()),
             number(self.tree.as_ref().map(|tree| tree.workspaces)),
             behind,
             if self.reachable { format!("{connected}/{}", self.links.len()) } else { dash() },

@@ -268,7 +268,7 @@ pub(crate) struct Follower {
 /// The workspace tree, as one replica holds it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TreeStatus {
-    /// SHA-256 of all nodes: equal trees have equal digests.
+    /// SHA-256 of all nodes: equal trees have equal digests. Empty while that of a large tree is being computed.
     pub(crate) digest: String,
     /// Live workspaces.
     pub(crate) workspaces: u64,

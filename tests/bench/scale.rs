@@ -191,13 +191,16 @@ async fn join(federation: &mut Federation, member: &str) -> Result<()> {
     federation.ready("new-1").await?;
     caught_up(&federation.client("new-1")?, REGIONS).await?;
     let (time, resident) = (begin.elapsed(), federation.resident("new-1")?);
+    println!("a new region has the tree and all copies after {time:.1?}");
+    let begin = Instant::now();
     let status = federation.status("new-1")?;
+    println!("`hanse status` takes {:.1?}", begin.elapsed());
     let regions = status["regions"].as_array().into_iter().flatten();
     let sizes: Vec<_> = regions.map(|region| region["daemons"][0]["tree"]["workspaces"].as_u64()).collect();
     let count = sizes.first().copied().flatten().with_context(|| format!("the size of the tree in {status}"))?;
     ensure!(sizes == [Some(count); REGIONS + 1], "the regions' trees differ: {sizes:?}");
     println!(
-        "a new region has the tree and all copies after {time:.1?}: {:.0} us and {:.0} resident bytes for a workspace",
+        "the new region took {:.0} us and {:.0} resident bytes for a workspace",
         ratio(micros(time), usize::try_from(count)?),
         ratio(resident, usize::try_from(count)?),
     );

@@ -231,8 +231,12 @@ impl Findings {
 
     /// Replicas that hold the same changes must show the same tree.
     fn agreement(&mut self, about: &str, answering: &[&DaemonStatus]) {
-        let trees: Vec<(&str, &TreeStatus)> =
-            answering.iter().filter_map(|daemon| Some((daemon.name.as_str(), daemon.tree.as_ref()?))).collect();
+        let trees: Vec<(&str, &TreeStatus)> = answering
+            .iter()
+            .filter_map(|daemon| {
+                Some((daemon.name.as_str(), daemon.tree.as_ref().filter(|tree| !tree.digest.is_empty())?))
+            })
+            .collect();
         for (position, (name, tree)) in trees.iter().enumerate() {
             let other = trees[..position].iter().find(|(_, other)| other.heads == tree.heads);
             if let Some((other, _)) = other.filter(|(_, other)| other.digest != tree.digest) {

@@ -3,6 +3,7 @@
 
 mod collect;
 mod take_over;
+mod tree_digest;
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
@@ -20,7 +21,6 @@ use hanse_store::home::Home;
 use hanse_store::state::State;
 use hanse_sync::mesh::LinkState;
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use crate::admin::agreement::Agreement;
@@ -28,6 +28,7 @@ use crate::admin::custody;
 use crate::admin::debug::debug;
 use crate::admin::explain::{explain, providers};
 use crate::admin::metrics::Sources;
+use crate::admin::overview::tree_digest::{Digests, TreeDigest};
 use crate::admin::socket::{Administration, Request};
 use crate::admin::survival::recorded;
 use crate::config::Config;
@@ -49,8 +50,8 @@ use crate::process::usage::rss_bytes;
 use crate::replica::first_start::Founding;
 use crate::replica::lineage;
 use crate::replica::notice::Statement;
-use crate::replica::workspace_tree::{PAGE_NODES_MAX, digest, heads, ignored_rows, walk};
-use crate::status::{CertificateStatus, CopyStatus, DaemonStatus, Follower, Head, LinkStatus, Question, TreeStatus};
+use crate::replica::workspace_tree::{PAGE_NODES_MAX, ignored_rows, walk};
+use crate::status::{CertificateStatus, CopyStatus, DaemonStatus, Follower, LinkStatus, Question, TreeStatus};
 
 /// Collects status and handles admin requests.
 pub(crate) struct Overview {
@@ -72,18 +73,7 @@ pub(crate) struct Overview {
     space: Space,
     /// The inputs of `hanse debug`; set once all of them exist.
     sources: OnceLock<Arc<Sources>>,
-    /// The cached tree digest. Locked while a digest is computed, so that concurrent callers wait for that one.
-    digest: Mutex<Option<TreeDigest>>,
-}
-
-/// The digest of a tree.
-#[derive(Clone)]
-struct TreeDigest {
-    /// The heads that the digest was computed from.
-    heads: Vec<Head>,
-    /// Live workspaces.
-    workspaces: u64,
-    digest: String,
+    digests: Digests,
 }
 
 /// The components that an overview reads.
@@ -140,7 +130,7 @@ impl Overview {
             admitted,
             space,
             sources: OnceLock::new(),
-            digest: Mutex::new(None),
+            digests: Digests::default(),
         }
     }
 
@@ -163,7 +153,7 @@ impl Overview {
     pub(crate) async fn own_status(&self) -> DaemonStatus {
         let raft = self.group.status();
         let view = self.home.read_local();
-        let TreeDigest { heads, workspaces, digest } = self.digest(&view).await;
+        let TreeDigest { heads, workspaces, digest } = self.digests.of(&view).await;
         let engine_responds = timeout(ENGINE_MAX, self.group.engine_responds()).await.unwrap_or(false);
         let failure = self.group.failure().borrow().as_ref().map(ToString::to_string);
         let (space, memory) = (self.space.bytes(), self.home.memory());
@@ -406,23 +396,6 @@ impl Overview {
             LinkStatus { daemon: link.peer.daemon.0, region, state: state.to_owned(), rtt_us, why, not_a_member }
         };
         self.forwarding.mesh().links().into_iter().map(link).collect()
-    }
-
-    /// The cost of a digest is linear in the tree's size, so it runs on a blocking thread, once for each state of the
-    /// tree.
-    async fn digest(&self, view: &Arc<State>) -> TreeDigest {
-        let heads = heads(view);
-        let mut known = self.digest.lock().await;
-        if let Some(known) = known.as_ref().filter(|known| known.heads == heads) {
-            return known.clone();
-        }
-        let view = Arc::clone(view);
-        let made = tokio::task::spawn_blocking(move || digest(&view)).await;
-        // The task fails only when the runtime shuts down.
-        let (workspaces, digest) = made.unwrap_or_default();
-        let digested = TreeDigest { heads, workspaces, digest };
-        *known = Some(digested.clone());
-        digested
     }
 
     async fn respond(&self, request: Request) -> Result<Value, String> {
