@@ -52,7 +52,7 @@ use std::process::ExitCode;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use hanse_usage::STATE_DIRECTORY;
+use hanse_usage::{INSTALLED, STATE_DIRECTORY};
 use serde_json::{Value, json};
 
 use crate::backup::BackupCommand;
@@ -103,7 +103,10 @@ impl Arguments {
         if is_default && !arguments.data_dir.exists() && Path::new(STATE_DIRECTORY).exists() {
             arguments.data_dir = STATE_DIRECTORY.into();
         }
-        let is_local = !is_default || arguments.socket.is_some() || arguments.data_dir.exists();
+        // The package makes the state directory also on a machine that runs no daemon.
+        let is_unused =
+            arguments.data_dir == Path::new(STATE_DIRECTORY) && matches!(Path::new(INSTALLED).try_exists(), Ok(false));
+        let is_local = !is_default || arguments.socket.is_some() || arguments.data_dir.exists() && !is_unused;
         arguments.remote = remote::Remote::chosen(&matches, is_local).map_err(|error| error.format(&mut command))?;
         Ok(arguments)
     }
