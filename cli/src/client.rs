@@ -257,6 +257,11 @@ impl Client {
         Err(failure)
     }
 
+    /// Returns a client for a change that any region can make.
+    pub(crate) fn anywhere(&self) -> Result<Self, ClientError> {
+        Ok(self.or_remote(self.remote.as_ref().map(Remote::anywhere).transpose()?))
+    }
+
     /// Returns a client for the first responding daemon of a region.
     ///
     /// # Errors
@@ -459,8 +464,8 @@ fn line_of(stream: &mut BufReader<UnixStream>) -> io::Result<String> {
 
 const SOCKET: &str = "admin.sock";
 /// The read-only requests, which may be retried on one daemon after another.
-const QUESTIONS: [&str; 9] =
-    ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions"];
+const QUESTIONS: [&str; 10] =
+    ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions", "people"];
 /// Timeout of a request. The daemon's own timeout for its peers is no longer than this.
 const PATIENCE: Duration = Duration::from_secs(8);
 /// Timeout for one chunk of a file, or for the result of a transfer.

@@ -29,6 +29,7 @@ mod kubeconfig_command;
 mod login;
 mod members;
 mod output;
+mod people;
 mod region;
 mod remote;
 mod restore;
@@ -62,7 +63,7 @@ use crate::restore::RestoreCommand;
 use crate::status::Status;
 use crate::tree::Tree;
 
-/// Manages a Hanse federation: its regions, daemons and backups; its workspaces, grants, APIs and mounted clusters.
+/// Manages a Hanse federation: its regions, daemons, backups and users; its workspaces, grants, APIs and mounted clusters.
 #[derive(Debug, Parser)]
 #[command(name = "hanse", version = hanse_usage::VERSION, max_term_width = 100, after_help = EXAMPLES, arg_required_else_help = true)]
 #[command(mut_subcommands = remote::with_flags)]
@@ -201,6 +202,16 @@ enum Command {
         #[command(subcommand)]
         command: RestoreCommand,
     },
+    /// Add, list and remove the users whose tokens count in every region
+    User {
+        #[command(subcommand)]
+        verb: people::user::Verb,
+    },
+    /// Add, list and remove the OIDC issuers whose tokens count in every region
+    Issuer {
+        #[command(subcommand)]
+        verb: people::issuer::Verb,
+    },
     /// Log in at the federation's OIDC issuer, and write a kubeconfig that renews itself
     Login(login::Login),
     /// End the login of a context: revoke its refresh token, and delete its tokens
@@ -306,6 +317,8 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Debug => show(&pretty(&debug::in_snake_case(client.ask(&json!({"request": "debug"}))?)))?,
         Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
+        Command::User { verb } => show(&people::user::run(&client, verb, as_json)?)?,
+        Command::Issuer { verb } => show(&people::issuer::run(&client, verb, as_json)?)?,
         Command::Login(login) => show(&login.run(as_json)?)?,
         Command::Logout(logout) => show(&logout.run(as_json)?)?,
         Command::Credential { id } => output::show(&login::plugin::run(id)?)?,

@@ -12,7 +12,7 @@ use crate::client::ClientError;
 use crate::kube::{Kube, admin, escaped, unless};
 
 /// The commands whose requests the API serves.
-const COMMANDS: [&str; 6] = ["status", "tree", "explain", "members", "backup", "restore"];
+const COMMANDS: [&str; 8] = ["status", "tree", "explain", "members", "backup", "restore", "user", "issuer"];
 
 /// A client of `/admin`.
 #[derive(Debug, Clone)]
@@ -84,6 +84,11 @@ impl Remote {
             return Err(ClientError::Refused(format!("{server} is not region {region}: give its --context")));
         }
         Ok(at(server))
+    }
+
+    /// A client for the context's region if that is ready, or else for another one.
+    pub(crate) fn anywhere(&self) -> Result<Self, ClientError> {
+        Ok(Self { server: Some(self.kube.reached()?.server().0.to_owned()), kube: self.kube.clone() })
     }
 
     fn server(&self) -> Result<String, ClientError> {

@@ -10,6 +10,7 @@ use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_http::federation::Federation;
 use hanse_api_http::memory::reserve_call;
+use hanse_api_publication::removal::RemovalKeeper;
 use hanse_api_server::api::Api;
 use hanse_api_server::config::ApiConfig;
 use hanse_api_server::health::Check;
@@ -312,6 +313,10 @@ impl Node {
         work.spawn_boxed(runner.clone().run(move || api.migration_reconciler()));
         let (home, clock, budgets) = (Arc::clone(&self.home), Arc::clone(&self.clock), self.config.workspaces.budgets);
         work.spawn_boxed(runner.clone().run(move || Reporter::new(Arc::clone(&home), Arc::clone(&clock), budgets)));
+        let (home, clock) = (Arc::clone(&self.home), Arc::clone(&self.clock));
+        work.spawn_boxed(
+            runner.clone().run(move || RemovalKeeper { home: Arc::clone(&home), clock: Arc::clone(&clock) }),
+        );
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),

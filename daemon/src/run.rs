@@ -346,6 +346,7 @@ impl Daemon {
         work.spawn_boxed(Arc::clone(api).serve(sockets.api, sockets.tls, limits, stop.clone()));
         work.spawn_boxed(serving.run(stop.clone()));
         work.spawn_boxed(credentials.run(Arc::clone(api), stop.clone()));
+        work.spawn_boxed(Arc::clone(api).check_issuers(stop.clone()));
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };
         work.spawn_boxed(own_address.run(stop.clone()));
         let join_server = JoinServer { verbs: Arc::clone(overview.verbs()), random: Arc::clone(random) };

@@ -215,6 +215,12 @@ pub(crate) struct DaemonStatus {
     /// The errors of credential files that fail to reload.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) credential_errors: Vec<String>,
+    /// The fingerprints of its credential files. The collecting daemon compares them, and leaves them out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) credentials: Option<BTreeMap<String, String>>,
+    /// The error of each OIDC issuer whose keys it cannot fetch, by the issuer's URL.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) issuer_errors: BTreeMap<String, String>,
     /// The ids of its service account keys, the signing key's first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) service_account_keys: Vec<String>,

@@ -40,6 +40,7 @@ mod names;
 mod objects;
 mod observe;
 mod orders;
+mod people;
 mod quota;
 mod region;
 mod renewal;

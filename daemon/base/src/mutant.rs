@@ -56,6 +56,7 @@ mutants! {
     DropsInAnyEpoch: "`store`: the step that drops a parcel takes whatever the group holds of that workspace.",
     HeirNeverBelieved: "`store`: a group goes on believing the row of a former home alone.",
     AncestorsUnchecked: "`store`: a write must fit the budget of its own workspace only.",
+    RemovalStaysLocal: "`api`: a region does not take over the removals of users that it has missed.",
 }
 
 impl Mutant {

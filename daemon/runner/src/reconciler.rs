@@ -38,10 +38,12 @@ pub enum ReconcilerName {
     Migrations,
     /// The reports of what subtrees use in this region.
     Reports,
+    /// The removals of users and issuers.
+    Removals,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 10] = [
         Self::Controllers,
         Self::Exports,
         Self::Mounts,
@@ -51,6 +53,7 @@ impl ReconcilerName {
         Self::Moves,
         Self::Migrations,
         Self::Reports,
+        Self::Removals,
     ];
 
     pub(crate) fn as_str(self) -> &'static str {
@@ -64,6 +67,7 @@ impl ReconcilerName {
             Self::Moves => "moves",
             Self::Migrations => "migrations",
             Self::Reports => "reports",
+            Self::Removals => "removals",
         }
     }
 }

@@ -11,6 +11,7 @@ mod kcp;
 mod lease;
 mod migration;
 mod mount;
+mod people;
 mod rbac;
 mod review;
 
@@ -58,7 +59,7 @@ pub static KINDS: LazyLock<Vec<Arc<Kind>>> = LazyLock::new(|| {
         kcp::workspace(),
         kcp::workspace_type(),
     ];
-    let kinds = kinds.into_iter().chain(export::all()).chain(mount::all());
+    let kinds = kinds.into_iter().chain(export::all()).chain(mount::all()).chain(people::all());
     kinds.chain([migration::logical_cluster_migration()]).map(Arc::new).collect()
 });
 

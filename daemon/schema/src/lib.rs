@@ -80,6 +80,7 @@ pub mod validate;
 
 pub mod openapi;
 pub mod patch;
+pub mod people;
 pub mod quota;
 pub mod selector;
 pub mod table;

@@ -18,6 +18,7 @@ pub mod kcp;
 pub mod meta;
 pub mod migration;
 pub mod mount;
+pub mod people;
 pub mod rbac;
 pub mod shard;
 pub mod topology;

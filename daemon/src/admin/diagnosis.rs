@@ -4,6 +4,7 @@
 //! report about itself. It infers from the other daemons the faults that a daemon cannot report (it is down, or
 //! receives nothing).
 
+mod credentials;
 mod memory;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     found.links(regions);
     found.versions(regions);
     regions.iter().for_each(|region| found.service_account_keys(region));
+    found.findings.extend(credentials::findings(regions));
     found.findings.sort();
     found.findings
 }
@@ -550,7 +552,7 @@ fn takeover(region: &RegionStatus) -> String {
 }
 
 /// Formats a duration in the most readable unit.
-fn span(ms: u64) -> String {
+pub(super) fn span(ms: u64) -> String {
     match ms / 1000 {
         seconds @ 0..=119 => format!("{seconds} s"),
         seconds @ 120..=7_199 => format!("{} min", seconds / 60),

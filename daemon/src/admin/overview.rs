@@ -9,6 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use hanse_api_publication::copy;
+use hanse_api_server::api::Api;
+use hanse_api_server::api::people::{Command, Entry};
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
@@ -215,12 +217,34 @@ impl Overview {
             certificates: self.certificates().await,
             comparison: self.agreement.last(),
             credential_errors: self.credentials.load().to_vec(),
-            service_account_keys: self.service_account_keys().unwrap_or_default(),
+            ..self.of_api()
         }
     }
 
-    fn service_account_keys(&self) -> Option<Vec<String>> {
-        Some(self.sources.get()?.api.get()?.upgrade()?.authenticator().issuer()?.key_ids())
+    /// The fields of the status that the API server knows.
+    fn of_api(&self) -> DaemonStatus {
+        let Ok(api) = self.api() else { return DaemonStatus::default() };
+        DaemonStatus {
+            credentials: Some(api.authenticator().fingerprints()),
+            issuer_errors: api.issuer_errors(),
+            service_account_keys: api.authenticator().issuer().map(|issuer| issuer.key_ids()).unwrap_or_default(),
+            ..DaemonStatus::default()
+        }
+    }
+
+    fn api(&self) -> Result<Arc<Api>, &'static str> {
+        self.sources
+            .get()
+            .and_then(|sources| sources.api.get()?.upgrade())
+            .ok_or("the daemon is still starting: try again")
+    }
+
+    /// A daemon that has left its region has an old list, and cannot record a removal.
+    async fn people(&self, entry: Entry, command: Command) -> Result<Value, String> {
+        match self.removed() {
+            Some(why) => Ok(self.gone(&why)),
+            None => Box::pin(self.api()?.people(entry, command)).await,
+        }
     }
 
     fn certificate_end_ms(&self) -> Option<u64> {
@@ -230,7 +254,7 @@ impl Overview {
 
     fn copies(&self, view: &State) -> Vec<CopyStatus> {
         let age_ms_max = milliseconds(self.config.workspaces.copy_age_max);
-        let api = self.sources.get().and_then(|sources| sources.api.get()?.upgrade());
+        let api = self.api().ok();
         let status = |group| {
             let age_ms = milliseconds(copy::age(view, &group, self.clock.wall_ms())?);
             let lag_ms = api.as_ref().map_or(0, |api| milliseconds(api.lags().lag(view, &group)));
@@ -415,10 +439,14 @@ impl Overview {
             }
             Request::Takeover { region, confirm } => return self.take_over(&region, confirm).await,
             Request::Lineage {} => Ok(self.lineage()),
-            Request::Distrust { name } => {
-                let api = self.sources.get().and_then(|sources| sources.api.get()?.upgrade());
-                return api.ok_or("the daemon is still starting: try again")?.distrust(&name).await;
+            Request::Distrust { name } => return self.api()?.distrust(&name).await,
+            Request::People { entry } => return self.people(entry, Command::List).await,
+            Request::AddPerson { entry, object } => {
+                let object =
+                    serde_json::from_str(&object).map_err(|error| format!("the object is no JSON: {error}"))?;
+                return self.people(entry, Command::Add(object)).await;
             }
+            Request::RemovePerson { entry, name } => return self.people(entry, Command::Remove(name)).await,
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
                 let status = self.own_status().await;

@@ -15,10 +15,20 @@ use crate::admin::files::Files;
 use crate::admin::socket::{Administration, Request, transfer};
 
 /// The requests that change nothing, for GET.
-const READS: [&str; 6] = ["version", "status", "tree", "explain", "members", "backup"];
-/// The other requests of `hanse members`, `backup` and `restore`, for POST.
-const CHANGES: [&str; 8] =
-    ["promote", "demote", "remove", "transfer", "send-parcel", "drop-parcel", "restore", "release"];
+const READS: [&str; 7] = ["version", "status", "tree", "explain", "members", "backup", "people"];
+/// The other requests of `hanse members`, `backup`, `restore`, `user` and `issuer`, for POST.
+const CHANGES: [&str; 10] = [
+    "promote",
+    "demote",
+    "remove",
+    "transfer",
+    "send-parcel",
+    "drop-parcel",
+    "restore",
+    "release",
+    "add-person",
+    "remove-person",
+];
 /// Each backup holds a thread and a snapshot. Above it: 429.
 const TRANSFERS_MAX: usize = 4;
 

@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_api_server::api::people::Entry;
 use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
 use serde::Deserialize;
@@ -122,6 +123,27 @@ pub(crate) enum Request {
     /// Ends the validity of a region's keys for the workspaces that have left it.
     Distrust {
         /// The region.
+        name: String,
+    },
+    /// The federation's users or issuers.
+    People {
+        /// Which of them.
+        entry: Entry,
+    },
+    /// Adds a user or an issuer, or names the region that can.
+    #[serde(rename = "add-person")]
+    AddPerson {
+        /// Which of them.
+        entry: Entry,
+        /// The object, as JSON text.
+        object: String,
+    },
+    /// Removes a user or an issuer.
+    #[serde(rename = "remove-person")]
+    RemovePerson {
+        /// Which of them.
+        entry: Entry,
+        /// Its name.
         name: String,
     },
     /// Plans to make this daemon its region's only member, from the data that it has.

@@ -4,6 +4,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use hanse_api_kinds::shard::{self, SHARDS, SITES};
 use hanse_api_publication::copy;
@@ -13,6 +14,7 @@ use hanse_store::sites::{Sites, Survival};
 use hanse_store::state::State;
 use serde_json::Value;
 
+use crate::admin::diagnosis::span;
 use crate::members::verbs::leader_in;
 use crate::status::{DaemonStatus, Note, RegionStatus, Standby};
 
@@ -39,8 +41,9 @@ pub(crate) fn voters(region: &RegionStatus) -> &[u64] {
         .unwrap_or_default()
 }
 
-/// The notes of `hanse status`. Each line fits into 80 columns.
-pub(crate) fn notes(regions: &[RegionStatus]) -> Vec<Note> {
+/// The notes of `hanse status`. Each line fits into 80 columns. `copy_age_max` is given if the federation has users or
+/// issuers.
+pub(crate) fn notes(regions: &[RegionStatus], copy_age_max: Option<Duration>) -> Vec<Note> {
     let exposed =
         |region: &&RegionStatus| region.founder && region.reachable && region.survives == Some(Survival::Zone);
     let note = |region: &RegionStatus| Note {
@@ -48,7 +51,17 @@ pub(crate) fn notes(regions: &[RegionStatus]) -> Vec<Note> {
         what: "it holds `root`, and has only one site".to_owned(),
         remedy: "give it a standby at another site: `hanse explain root` says how".to_owned(),
     };
-    regions.iter().filter(exposed).map(note).collect()
+    let mut all: Vec<Note> = regions.iter().filter(exposed).map(note).collect();
+    let home = regions.iter().find(|region| region.founder && region.survives != Some(Survival::Region));
+    if let (Some(home), Some(limit), 2..) = (home, copy_age_max, regions.len()) {
+        let limit = span(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));
+        all.push(Note {
+            about: format!("region {}", home.region),
+            what: format!("without it, users and issuers count for {limit} at most"),
+            remedy: "a stretched `root` removes this limit: `hanse explain root` says how".to_owned(),
+        });
+    }
+    all
 }
 
 fn from_daemons(region: &mut RegionStatus) {
@@ -173,7 +186,7 @@ mod tests {
         for (mut region, survival, standbys) in cases {
             from_daemons(&mut region);
             assert_eq!((region.survives, &region.standbys), (Some(survival), &standbys), "{region:?}");
-            assert_eq!(notes(&[region]).len(), usize::from(survival == Survival::Zone));
+            assert_eq!(notes(&[region], None).len(), usize::from(survival == Survival::Zone));
         }
     }
 

@@ -1,5 +1,5 @@
 //! The resources of tenants that other regions copy. Their bytes count against the budget for published bytes.
-//! Replicas must agree on that count, so a change of either list needs a new [format](crate::format).
+//! Replicas must agree on that count, so a change of [`OF_ALL`] or [`OF_PROVIDERS`] needs a new [format](crate::format).
 
 /// The storage name of ClusterRoleBindings.
 pub const CLUSTER_ROLE_BINDINGS: &str = "clusterrolebindings.rbac.authorization.k8s.io";
@@ -21,7 +21,13 @@ pub const AUTHENTICATIONS: &str = "workspaceauthenticationconfigurations.tenancy
 pub const WORKSPACE_TYPES: &str = "workspacetypes.tenancy.kcp.io";
 /// The storage name of ServiceAccounts.
 pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+/// The storage name of FederationUsers.
+pub const USERS: &str = "federationusers.authentication.hanse.dev";
+/// The storage name of FederationIssuers.
+pub const ISSUERS: &str = "federationissuers.authentication.hanse.dev";
 
+/// The resources that only `root` publishes. They are no tenant's, and have limits of their own.
+pub const PEOPLE: [&str; 2] = [ISSUERS, USERS];
 /// The resources that every logical cluster publishes.
 pub const OF_ALL: [&str; 9] = [
     EXPORTS,

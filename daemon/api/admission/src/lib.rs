@@ -10,7 +10,7 @@
 //! are compiled once, cached, and evaluated under upstream's cost budgets. Quotas become preconditions of the
 //! transaction, so the state machine enforces them exactly under concurrent writes.
 //!
-//! The server's own rules are in `write_rules` and `kcp_rules`. The permissions that a write needs beyond its verb are
+//! The server's own rules are in `write_rules`, `kcp_rules` and `people_rules`. The permissions that a write needs beyond its verb are
 //! in `permission` and [`platform_roles`]. [`budget`] commits a write within the budgets of its subtrees.
 //!
 //! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
@@ -30,6 +30,7 @@ mod environment;
 mod expression;
 mod kcp_rules;
 mod matching;
+mod people_rules;
 mod permission;
 pub mod platform_roles;
 mod policy;
@@ -226,7 +227,8 @@ fn origins(context: &Context<'_>, state: &State, resources: &[&str]) -> Vec<Orig
     both.filter(|origin| resources.iter().any(|resource| state.count(&origin.scope(resource)) > 0)).collect()
 }
 
-/// Admission configurations are exempt from admission. Otherwise a broken one could not be repaired.
+/// Admission configurations are exempt from admission. Otherwise a broken one could not be repaired. So are
+/// the federation's users and issuers: a policy in `root` could make an administrator, or prevent a removal.
 fn is_exempt(kind: &Kind) -> bool {
     const KINDS: [&str; 6] = [
         "ValidatingWebhookConfiguration",
@@ -236,5 +238,5 @@ fn is_exempt(kind: &Kind) -> bool {
         "MutatingAdmissionPolicy",
         "MutatingAdmissionPolicyBinding",
     ];
-    kind.group == "admissionregistration.k8s.io" && KINDS.contains(&&*kind.kind)
+    kind.group == "admissionregistration.k8s.io" && KINDS.contains(&&*kind.kind) || write_rules::is_of_people(kind)
 }

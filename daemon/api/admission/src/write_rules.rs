@@ -7,8 +7,8 @@ use hanse_store::key::Key;
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
-use crate::kcp_rules;
 use crate::reserved_keys::is_reserved;
+use crate::{kcp_rules, people_rules};
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_http::status::{ApiError, Cause, Subject};
@@ -160,6 +160,9 @@ pub fn may_create(context: &Context<'_>) -> Result<(), ApiError> {
 pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), ApiError> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
+    if is_of_people(context.kind) {
+        people_rules::check(context, object, old.unwrap_or(&Value::Null))?;
+    }
     if is_crd(context.kind)
         && old.is_none()
         && let Some(group) = object["spec"]["group"].as_str()
@@ -206,6 +209,11 @@ pub fn is_namespace(kind: &Kind) -> bool {
 /// Whether the kind is CertificateSigningRequest.
 pub fn is_signing_request(kind: &Kind) -> bool {
     kind.group == "certificates.k8s.io" && kind.plural == "certificatesigningrequests"
+}
+
+/// Whether the kind is FederationUser or FederationIssuer.
+pub fn is_of_people(kind: &Kind) -> bool {
+    kind.group == hanse_schema::people::GROUP && kind.custom().is_none()
 }
 
 /// Whether the kind is LogicalCluster.

@@ -1,5 +1,5 @@
-//! Authenticates requests by client certificate or bearer token (token file, service account, OIDC, webhook). A request
-//! without credentials is `system:anonymous`.
+//! Authenticates requests by client certificate or bearer token (token file, service account, OIDC, directory,
+//! webhook). A request without credentials is `system:anonymous`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,10 @@ use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 
 use crate::certificate::{self, ClientCertificate, VerifiedChain, scoped};
+use crate::directory::Directory;
+use crate::fingerprint::{self, Fingerprints};
 use crate::oidc::AuthenticationConfiguration;
+use crate::oidc::key_set::KeySet;
 use crate::oidc::login::LoginIssuer;
 use crate::token::{Bearer, Issuer, PublicKeys, TokenError};
 use crate::token_file::TokenTable;
@@ -26,9 +29,9 @@ pub enum Holder {
     Known(Arc<User>),
     /// A service account token with a valid signature. Only the account's home knows whether the account exists.
     Account(Box<Bearer>),
-    /// A token that the daemon's own authenticators reject. An OIDC issuer of the requested workspace may still accept
-    /// it.
-    Stranger(Secret),
+    /// A token that the daemon's own authenticators reject, with the reason. An OIDC issuer of the requested workspace
+    /// may still accept it.
+    Stranger(Secret, TokenError),
 }
 
 /// Turns credentials into users.
@@ -42,6 +45,7 @@ pub struct Authenticator {
     /// The regions trusted to forward requests that use client certificates; `None` for all.
     believed: Option<Vec<GroupId>>,
     configuration: ArcSwapOption<AuthenticationConfiguration>,
+    directory: Option<Arc<dyn Directory>>,
     webhook: ArcSwapOption<TokenWebhook>,
     anonymous: Arc<User>,
 }
@@ -59,6 +63,7 @@ impl Authenticator {
             believed: None,
             of_home: Box::new(|_| Vec::new()),
             configuration: ArcSwapOption::empty(),
+            directory: None,
             webhook: ArcSwapOption::empty(),
             anonymous: Arc::new(User::anonymous()),
         }
@@ -84,6 +89,12 @@ impl Authenticator {
     /// Also accepts tokens and certificates that a logical cluster's home, or a former one, has signed for it.
     pub fn with_home_keys(self, of_home: Box<KeyLookup>) -> Self {
         Self { of_home, ..self }
+    }
+
+    /// Also accepts the tokens of the federation's users and issuers.
+    #[must_use]
+    pub fn with_directory(self, directory: Arc<dyn Directory>) -> Self {
+        Self { directory: Some(directory), ..self }
     }
 
     /// Replaces the users of the token file.
@@ -187,14 +198,39 @@ impl Authenticator {
             let user = user.map_err(TokenError::Oidc)?;
             return if for_api { Ok((Holder::Known(user), own)) } else { Err(TokenError::Unknown) };
         }
+        if let Some(directory) = &self.directory
+            && let Some(user) = directory.user(token, now_ms).await
+        {
+            return if for_api { Ok((Holder::Known(user?), own)) } else { Err(TokenError::Unknown) };
+        }
         let webhook = self.webhook.load_full().ok_or(TokenError::Unknown)?;
         let (user, audiences) = Box::pin(webhook.user(token, desired, &own, now_ms)).await?;
         Ok((Holder::Known(user), audiences))
     }
 
-    /// The issuers to advertise to `hanse login`.
-    pub fn login_issuers(&self) -> Vec<LoginIssuer> {
-        self.configuration.load().as_ref().map(|configuration| configuration.login_issuers.clone()).unwrap_or_default()
+    /// The issuers to advertise to `hanse login`: those of the file, and those of the federation that have another URL.
+    pub fn login_issuers(&self, of_federation: impl Iterator<Item = LoginIssuer>) -> Vec<LoginIssuer> {
+        let mut all = self.configuration.load().as_ref().map(|file| file.login_issuers.clone()).unwrap_or_default();
+        for issuer in of_federation {
+            if all.iter().all(|known| known.url != issuer.url) {
+                all.push(issuer);
+            }
+        }
+        all
+    }
+
+    /// The fingerprints of the files in force.
+    pub fn fingerprints(&self) -> Fingerprints {
+        let mut all = self.tokens.load().fingerprints();
+        all.extend(self.configuration.load().iter().flat_map(|file| file.fingerprints.clone()));
+        // Each region may have its own replica of the webhook.
+        all.extend(self.webhook.load().is_some().then(|| fingerprint::of("the token webhook", "", &())));
+        all
+    }
+
+    /// The keys of the file's issuers.
+    pub fn key_sets(&self) -> Vec<Arc<KeySet>> {
+        self.configuration.load().iter().flat_map(|file| file.jwt.key_sets()).collect()
     }
 
     /// Whether a request without credentials may go on to authorization.
@@ -205,7 +241,7 @@ impl Authenticator {
     async fn holder(&self, token: &str, now_ms: u64) -> Holder {
         self.holder_of(token, None, now_ms).await.map(|(holder, _)| holder).unwrap_or_else(|why| {
             tracing::debug!(%why, "a token is refused");
-            Holder::Stranger(Secret::new(token))
+            Holder::Stranger(Secret::new(token), why)
         })
     }
 
@@ -263,7 +299,7 @@ mod tests {
     fn known(holder: Holder) -> Result<User, ApiError> {
         match holder {
             Holder::Known(user) => Ok(User::clone(&user)),
-            Holder::Stranger(_) => Err(ApiError::Unauthorized),
+            Holder::Stranger(..) => Err(ApiError::Unauthorized),
             Holder::Account(bearer) => panic!("{bearer:?}"),
         }
     }

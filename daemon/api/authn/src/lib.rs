@@ -1,7 +1,8 @@
 //! Authentication: turns the credentials of a request into a user.
 //!
 //! Credentials are a client certificate or a bearer token. A token is checked against the token file, the service
-//! account keys, the OIDC issuers and the token webhook, in this order. This crate must not know RBAC, kinds or
+//! account keys, the OIDC issuers of the daemon's file, the federation's users and issuers ([`directory`]), and the token webhook, in
+//! this order. This crate must not know RBAC, kinds or
 //! routing.
 //!
 //! A forwarded request contains the client's own token or certificate chain, and the home authenticates it again. A
@@ -20,7 +21,9 @@
 
 pub mod authenticate;
 pub mod certificate;
+pub mod directory;
 mod external;
+pub mod fingerprint;
 mod jws;
 pub mod oidc;
 pub mod token;

@@ -7,10 +7,11 @@
 //! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/oidc and pkg/apis/apiserver/validation.
 
 mod key;
-mod key_set;
+pub mod key_set;
 pub mod login;
 mod mapping;
 pub(crate) mod spec;
+pub mod stored;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use serde_json::Value;
 
 use crate::config_file::{self, FileError};
 use crate::external::ResultCache;
+use crate::fingerprint::{self, Fingerprints};
 use crate::jws::Compact;
 use crate::user::User;
 use hanse_api_egress::Caller;
@@ -29,6 +31,7 @@ use mapping::Mapping;
 pub struct AuthenticationConfiguration {
     pub(super) jwt: JwtAuthenticator,
     pub(super) login_issuers: Vec<LoginIssuer>,
+    pub(super) fingerprints: Fingerprints,
     anonymous: Option<spec::Anonymous>,
 }
 
@@ -43,8 +46,11 @@ impl AuthenticationConfiguration {
             return Err(FileError("anonymous.conditions: remove them, or write `enabled: true`".to_owned()));
         }
         let login_issuers = login::advertised(&jwt).map_err(FileError)?;
+        let of_issuers = jwt.iter().map(|entry| fingerprint::of("the issuer", &entry.issuer.url, entry));
+        let of_anonymous = anonymous.iter().map(|rule| fingerprint::of("anonymous requests", "", rule));
+        let fingerprints = of_issuers.chain(of_anonymous).collect();
         let jwt = JwtAuthenticator::new(jwt, own_issuer, caller).map_err(FileError)?;
-        let parsed = Self { jwt, login_issuers, anonymous };
+        let parsed = Self { jwt, login_issuers, fingerprints, anonymous };
         if !parsed.login_issuers.is_empty() && !parsed.admits_anonymous(login::PATH) {
             let path = login::PATH;
             return Err(FileError(format!(
@@ -102,6 +108,11 @@ impl JwtAuthenticator {
                 issuer.keys = Arc::clone(&same.keys);
             }
         }
+    }
+
+    /// The keys of each issuer.
+    pub fn key_sets(&self) -> Vec<Arc<KeySet>> {
+        self.issuers.iter().map(|issuer| Arc::clone(&issuer.keys)).collect()
     }
 
     /// The token's user, or the reason for rejecting it. `None` if the token names none of these issuers.

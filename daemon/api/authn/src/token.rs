@@ -81,6 +81,12 @@ pub enum TokenError {
     /// The check of an OIDC token failed, for the given reason.
     #[error("oidc: {0}")]
     Oidc(String),
+    /// A FederationUser's token was valid once.
+    #[error("{0}")]
+    Ended(String),
+    /// This region's copy of the federation's users and issuers may not decide, for the given reason.
+    #[error("the token cannot be verified: {0}")]
+    Unverifiable(String),
     /// The call to the token webhook failed, or its response is unusable.
     #[error("the token webhook gave no usable answer")]
     Webhook,

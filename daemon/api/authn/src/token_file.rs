@@ -1,7 +1,7 @@
 //! The static token file, in the format of kube-apiserver's `--token-auth-file`. Also accepts the variants that
 //! spreadsheets save.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
@@ -9,6 +9,7 @@ use ring::digest::SHA256;
 
 use crate::config_file::{self, FileError};
 use crate::external;
+use crate::fingerprint::{self, Fingerprints};
 use crate::user::User;
 
 /// The token file's content. Only hashes are kept and compared, so the time of a look-up reveals nothing of a token.
@@ -23,6 +24,15 @@ impl TokenTable {
     /// Names the first line that is not understood. The line itself is never shown: it holds a secret.
     pub fn parse(file: impl AsRef<[u8]>) -> Result<Self, FileError> {
         Ok(Self(rows(file.as_ref())?.into_iter().map(|(token, user)| (hash_of(&token), Arc::new(user))).collect()))
+    }
+
+    /// One fingerprint for all tokens of each user.
+    pub(crate) fn fingerprints(&self) -> Fingerprints {
+        let mut by_name = BTreeMap::<&str, BTreeSet<_>>::new();
+        for (hash, user) in &self.0 {
+            by_name.entry(&user.name).or_default().insert((hash, &user.uid, BTreeSet::from_iter(&user.groups)));
+        }
+        by_name.iter().map(|(name, rows)| fingerprint::of("the token of", name, rows)).collect()
     }
 
     /// The user of a token.

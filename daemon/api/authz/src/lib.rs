@@ -4,7 +4,7 @@
 //! user ──► identities in one logical cluster ──► required groups ──► `access` on `/` ──► rules of the bound roles
 //! ```
 //! A decision is a pure function of a user, an action and the policy of one logical cluster. Only `policies`,
-//! `expired`, `subjects` and `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate
+//! `expired`, `subjects`, `people` and `workspace_issuers` keep state or do I/O. Default roles are defined in code. This crate
 //! must not know routing, verbs or admission: they call it.
 //!
 //! `policies` caches each parsed policy, and parses only the objects that have changed since. The local replica may
@@ -19,7 +19,7 @@
 //! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
 //! Reading order: `rule`, `role`, [`defaults`], `identity`, [`platform`], `policy`, `decision`, `escalation`,
-//! `impersonation`, `local`, `cache`, `policies`, [`expired`], [`subjects`], `workspace_issuers`.
+//! `impersonation`, `local`, `cache`, `policies`, [`expired`], [`subjects`], [`people`], `workspace_issuers`.
 
 pub mod rule;
 
@@ -38,6 +38,7 @@ pub mod impersonation;
 mod cache;
 pub mod expired;
 mod local;
+pub mod people;
 pub mod policies;
 pub mod subjects;
 pub mod workspace_issuers;

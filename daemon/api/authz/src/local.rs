@@ -15,7 +15,7 @@ use hanse_store::transit::PARCEL_PREFIX;
 use crate::policy::{Policy, ROLE_BINDINGS, ROLES};
 use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS};
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::{DECIDING, excerpt, scope};
+use hanse_api_publication::excerpt::{DECIDING, ISSUERS, USERS, excerpt, scope};
 use hanse_api_publication::stay::Stay;
 
 /// The place of a logical cluster's objects in the local replica.
@@ -125,6 +125,7 @@ fn set(policy: &mut Policy, state: &State, key: &Key, object: Option<&Arc<Object
     let resource = copy::original(key).0.trim_start_matches(PARCEL_PREFIX);
     let parsed = object.and_then(|object| match resource {
         LOGICAL_CLUSTERS if !is_copy => excerpt(state, &logical_cluster::key(&key.cluster())?, object),
+        USERS | ISSUERS if !is_copy => excerpt(state, key, object),
         _ => serde_json::from_slice(&object.bytes()).ok(),
     });
     policy.set(resource, if is_copy { "" } else { key.namespace() }, key.name(), parsed);

@@ -29,7 +29,7 @@ const MEMORY_DIVISOR: u64 = 32;
 /// The memory that is assumed for a daemon without a known limit.
 const MEMORY_ASSUMED: u64 = 8 << 30;
 /// Timeout for fetching from the home when the local copy is usable.
-const HOME_TIMEOUT: Duration = Duration::from_millis(1_500);
+pub(crate) const HOME_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The most groups that one fetch asks, each the heir of the one before.
 const HOMES_ASKED_MAX: usize = 4;
 

@@ -211,6 +211,11 @@ impl Policy {
         self.others.get(resource)?.get(name)
     }
 
+    /// All such objects of a resource, in the order of their names.
+    pub fn objects<'a>(&'a self, resource: &str) -> impl Iterator<Item = &'a Arc<Value>> + use<'a> {
+        self.others.get(resource).into_iter().flat_map(OrdMap::values)
+    }
+
     /// A WorkspaceType of this logical cluster.
     pub fn workspace_type(&self, name: &str) -> Option<&Arc<Value>> {
         let built_in =

@@ -14,6 +14,7 @@ use crate::traffic::Traffic;
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token::Issuer;
 use hanse_api_authn::user::User;
+use hanse_api_authz::people::People;
 use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_egress::Egress;
@@ -51,7 +52,9 @@ pub struct Services {
     /// The compiled CRDs of all logical clusters.
     pub crds: CrdCache,
     /// The RBAC policies of all logical clusters.
-    pub policies: RbacCache,
+    pub policies: Arc<RbacCache>,
+    /// The federation's users and issuers.
+    pub people: Arc<People>,
     /// The OIDC issuers that workspaces configure.
     pub workspace_issuers: WorkspaceIssuers,
     /// The region's limits for each workspace.

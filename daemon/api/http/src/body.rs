@@ -101,6 +101,11 @@ impl Body {
         }
     }
 
+    /// Whether it is a stream or an upgraded connection, which can last for hours.
+    pub fn is_open(&self) -> bool {
+        matches!(self.0, Inner::Stream(_) | Inner::Upgrade(_))
+    }
+
     /// Ends a stream cleanly in place of the first chunk after whose making `holds` is false.
     pub fn as_long_as(self, holds: impl Fn() -> bool + Send + 'static) -> Self {
         match self.0 {

@@ -201,6 +201,7 @@ mod tests {
             "coordination.k8s.io",
             "flowcontrol.apiserver.k8s.io",
             "apis.kcp.io",
+            "authentication.hanse.dev",
             "cache.kcp.io",
             "core.kcp.io",
             "migration.kcp.io",

@@ -103,7 +103,7 @@ pub fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
         ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];
     let is_closed = plural.starts_with("selfsubject")
         || group.starts_with("flowcontrol.")
-        || group == "mounts.hanse.dev"
+        || group.ends_with(".hanse.dev")
         || group.ends_with(".kcp.io") && !OF_KCP.contains(&plural);
     by_storage(group, plural).filter(|_| !is_closed)
 }

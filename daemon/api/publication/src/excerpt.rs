@@ -9,7 +9,7 @@ use hanse_schema::metadata;
 use hanse_schema::value::items;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
-use hanse_store::published::{AUTHENTICATIONS, OF_ALL, OF_PROVIDERS, WORKSPACE_TYPES};
+use hanse_store::published::{AUTHENTICATIONS, OF_ALL, OF_PROVIDERS, PEOPLE, WORKSPACE_TYPES};
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
@@ -18,16 +18,26 @@ use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
 
 pub use hanse_store::published::{
-    AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, EXPORTS, MOUNTS, SCHEMAS, SERVICE_ACCOUNTS,
+    AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, EXPORTS, ISSUERS, MOUNTS, SCHEMAS, SERVICE_ACCOUNTS,
+    USERS,
 };
 
 /// The resources that affect authorization in a logical cluster.
-pub const DECIDING: [&str; 7] =
-    [EXPORTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, LOGICAL_CLUSTERS, SHARDS, AUTHENTICATIONS, WORKSPACE_TYPES];
+pub const DECIDING: [&str; 9] = [
+    EXPORTS,
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    LOGICAL_CLUSTERS,
+    SHARDS,
+    AUTHENTICATIONS,
+    WORKSPACE_TYPES,
+    ISSUERS,
+    USERS,
+];
 /// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
 pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let mut all =
-        [&OF_ALL[..], &OF_PROVIDERS, &[LOGICAL_CLUSTERS, SHARDS, hanse_store::budget::report::RESOURCE]].concat();
+    let of_regions = [SHARDS, hanse_store::budget::report::RESOURCE, crate::removal::RESOURCE];
+    let mut all = [&OF_ALL[..], &OF_PROVIDERS, &PEOPLE, &[LOGICAL_CLUSTERS], &of_regions].concat();
     all.sort_unstable();
     all
 });
@@ -117,6 +127,12 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
             {
                 metadata["annotations"][key] = id.clone();
             }
+            json!({"metadata": metadata, "spec": object["spec"]})
+        }
+        USERS | ISSUERS if key.cluster_str() != ROOT || metadata::is_deleting(&object) => return None,
+        USERS | ISSUERS => {
+            metadata["uid"] = metadata::uid(&object).into();
+            metadata["creationTimestamp"] = metadata::text(&object, "creationTimestamp").into();
             json!({"metadata": metadata, "spec": object["spec"]})
         }
         SCHEMAS | SERVICE_ACCOUNTS => {

@@ -1,8 +1,8 @@
 //! Publications: the few objects that other regions need while their home is unreachable, copied into every region.
 //!
 //! They are a logical cluster's access rules (ClusterRoles and their bindings), WorkspaceTypes, exports with the
-//! schemas that they name, the admission policies and webhooks of providers, mounts, and each region's Shard with its public keys.
-//! `excerpt` has the exact list.
+//! schemas that they name, the admission policies and webhooks of providers, mounts, the users and issuers of `root`,
+//! and each region's Shard with its public keys. `excerpt` has the exact list.
 //!
 //! Promise: each group is the only writer of its publications. The leader of every other group lists them, follows
 //! their changes with a cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy is as
@@ -18,7 +18,7 @@
 //! tenants.
 //!
 //! Reading order: `excerpt`, `parameters`, `index`, `message`, `rank`, `pages`, `source`, [`copy`], [`stay`], `intake`,
-//! [`mirror`], [`lag`], `region_keys`.
+//! [`mirror`], [`lag`], `region_keys`, [`removal`].
 
 pub mod excerpt;
 pub mod index;
@@ -33,4 +33,5 @@ mod intake;
 pub mod lag;
 pub mod mirror;
 pub mod region_keys;
+pub mod removal;
 pub mod stay;

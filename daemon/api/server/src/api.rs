@@ -1,6 +1,7 @@
 //! The API server, one for each daemon. It serves requests from clients ([`Api::respond`]) and requests that other
 //! daemons forward here ([`Api::serve_forwarded`]).
 
+pub mod people;
 mod rounds;
 
 use std::panic::AssertUnwindSafe;
@@ -39,6 +40,7 @@ use hanse_api_admission::Admission;
 use hanse_api_authn::authenticate::{Authenticator, Holder};
 use hanse_api_authn::certificate::ClientCertificate;
 use hanse_api_authn::user::User;
+use hanse_api_authz::people::People;
 use hanse_api_authz::policies::RbacCache;
 use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
@@ -111,8 +113,11 @@ impl Api {
         let region_keys = Arc::new(RegionKeys::default());
         let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
         let fairness = Fairness::new(config.fairness).within(federation.local().memory().limit);
+        let policies =
+            Arc::new(RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max));
+        let people = Arc::new(People::new(Arc::clone(&policies)));
         let services = Services {
-            policies: RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max),
+            policies,
             workspaces: config.workspaces,
             workspace_issuers: WorkspaceIssuers::new(Arc::clone(&config.egress)),
             url: config.url,
@@ -121,7 +126,9 @@ impl Api {
             egress: config.egress,
             authenticator: config
                 .authenticator
+                .with_directory(Arc::<People>::clone(&people))
                 .with_home_keys(Box::new(move |cluster| keys.of_cluster(&home.read_local(), cluster))),
+            people,
             region_keys,
             source_index: Default::default(),
             tunnels: Arc::new(Tunnels::new(Arc::clone(federation.local()), Arc::clone(&clock))),
@@ -285,7 +292,7 @@ impl Api {
         request: Result<Request, ApiError>,
         info: &mut RequestInfo,
     ) -> Result<(Request, Arc<User>), ApiError> {
-        if matches!(holder, Holder::Stranger(_)) && request.is_err() {
+        if matches!(holder, Holder::Stranger(..)) && request.is_err() {
             return Err(ApiError::Unauthorized);
         }
         // Log the user of a malformed request, too.
@@ -297,7 +304,9 @@ impl Api {
         info.counted = RequestLabels::of(&request);
         let user = match holder {
             Holder::Known(user) => user,
-            Holder::Stranger(token) => Box::pin(token_user::of_workspace(&self.services, &token, &request)).await?,
+            Holder::Stranger(token, why) => Box::pin(token_user::of_workspace(&self.services, &token, &request))
+                .await
+                .map_err(|refusal| token_user::explained(refusal, &why, &info.warnings))?,
             Holder::Account(bearer) => token_user::user(&self.services, &bearer, &mut request, credentials).await?,
         };
         info.user = Some(Arc::clone(&user));

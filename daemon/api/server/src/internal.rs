@@ -2,6 +2,7 @@
 
 use hanse_base::id::GroupId;
 
+use crate::route::people::commands;
 use crate::top;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
@@ -28,6 +29,7 @@ pub(super) async fn respond(
         handover::migration::TARGET => Box::pin(handover::migration::respond(services, from, body)).await,
         whereabouts::TARGET => Box::pin(whereabouts::respond(home, body)).await,
         distrust::TARGET => Box::pin(distrust::respond(services, from, body)).await,
+        commands::TARGET => Box::pin(commands::respond(services, body)).await,
         top::report::TARGET => Box::pin(top::report::respond(services, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,

@@ -14,6 +14,7 @@ mod lifecycle;
 mod mounted;
 mod moves;
 pub(crate) mod passage;
+pub(crate) mod people;
 mod provider;
 mod registration;
 mod self_review;
@@ -107,6 +108,9 @@ pub(crate) async fn route(
         (_, Some(kind)) => (ServedKind::built_in(kind), None),
         (_, None) => (custom(services, cluster, (path, authenticated.request.identity.as_deref())).await?, None),
     };
+    if path.group == hanse_schema::people::GROUP && !path.verb.reads() && found.crd.is_none() {
+        people::authorize(&authenticated, cluster)?;
+    }
     let target = Target { cluster, found, claim };
     if target.found.kind.bound_as().is_some() {
         return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
@@ -149,7 +153,7 @@ async fn route_non_resource(
         }
         (RequestKind::Agent(_, AgentVerb::Register), RouteTarget::Here(ClusterLocation { cluster, .. })) => {
             let user = Arc::clone(&authenticated.user);
-            let write = |write| Box::pin(write_for_agent(services, admission, cluster, &user, write));
+            let write = |write| Box::pin(write_directly(services, admission, cluster, (&user, "hanse-agent"), write));
             Box::pin(registration::register(services, &mut authenticated, cluster, write)).await
         }
         (RequestKind::Agent(..), RouteTarget::Here(located)) => {
@@ -167,16 +171,16 @@ async fn route_non_resource(
     }
 }
 
-/// Runs a write for an agent, whose ClusterAgent replaces RBAC. A workspace is created in this region, beside its
-/// ClusterMount.
-async fn write_for_agent(
+/// Runs a write in this region without RBAC, as a user and under a field manager. An agent's ClusterAgent or an
+/// administrator's command has allowed it.
+async fn write_directly(
     services: &Arc<Services>,
     admission: &Admission,
     cluster: &ClusterId,
-    user: &Arc<User>,
+    (user, manager): (&Arc<User>, &str),
     Write { method, path, object, purpose }: Write,
 ) -> Result<(), ApiError> {
-    let request = Request::parse(&method, &path, "fieldManager=hanse-agent")?;
+    let request = Request::parse(&method, &path, &format!("fieldManager={manager}"))?;
     let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
     let found =
         ServedKind::built_in(by_plural(&path.group, &path.version, &path.resource).ok_or(ApiError::NoSuchPath)?);

@@ -27,6 +27,7 @@ use hanse_api_kinds::crds::is_crd;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::stored_object::stored;
+use hanse_api_publication::removal::Removal;
 
 /// Deletes the object.
 pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
@@ -95,7 +96,8 @@ pub(crate) async fn delete_one(
                 let preconditions =
                     vec![Precondition::ClusterHome(key.cluster()), Precondition::At(key.clone(), revision)];
                 let gone = matches!(operation, Operation::Delete(_));
-                let txn = Txn { time_ms: call.now_ms(), preconditions, operations: vec![operation] };
+                let operations = [operation].into_iter().chain(removal(call, key, uid)).collect();
+                let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
                 match call.home.submit(txn).await? {
                     Outcome::Done { first, .. } => {
                         let bytes = stored(&draft, first)?;
@@ -124,6 +126,14 @@ pub(crate) async fn delete_one(
         state = call.home.read_linearizable().await?;
         newest = true;
     }
+}
+
+/// The record that ends a user or an issuer in every region, and that a restore does not undo.
+fn removal(call: &Call<'_>, key: &Key, uid: impl Fn() -> String) -> Option<Operation> {
+    if !write_rules::is_of_people(call.kind) {
+        return None;
+    }
+    Removal { resource: call.storage(), name: key.name().to_owned(), uid: uid(), removed_ms: call.now_ms() }.put()
 }
 
 /// Runs the logical cluster's policies and webhooks on the deletion. Returns their warnings.

@@ -32,8 +32,8 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Re
     // The response needs memory, and its refusal must come before any deletion.
     let mut response = list::respond(call, &form, &page).await?;
     let mut warnings = Vec::new();
-    if call.admission.concerns(call) {
-        // Each object passes admission separately, in a dry run too.
+    if call.admission.concerns(call) || write_rules::is_of_people(call.kind) {
+        // Each object passes admission separately, in a dry run too. Each user needs a record of the removal.
         delete_each(call, &page.objects, &delete_options, &mut warnings).await?;
     } else {
         for batch in page.objects.chunks(DELETE_BATCH_MAX) {

@@ -36,7 +36,7 @@ async fn holder(
 ) -> Result<Result<(User, Vec<String>), TokenError>, ApiError> {
     let bearer = match call.services.authenticator.holder_of(token, desired, call.now_ms()).await {
         Ok((Holder::Account(bearer), _)) if call.cluster == Some(bearer.cluster()) => bearer,
-        Ok((Holder::Account(_) | Holder::Stranger(_), _)) => return Ok(Err(TokenError::Unknown)),
+        Ok((Holder::Account(_) | Holder::Stranger(..), _)) => return Ok(Err(TokenError::Unknown)),
         Ok((Holder::Known(user), audiences)) => return Ok(Ok((User::clone(&user), audiences))),
         Err(why) => {
             let own: Vec<String> = call.services.issuer().iter().map(|issuer| issuer.audience().to_owned()).collect();

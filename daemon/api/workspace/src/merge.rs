@@ -63,7 +63,7 @@ pub async fn respond(home: &dyn Home) -> ForwardedResponse {
 }
 
 /// Waits until `holds` is true of the local state, and rechecks on each event of `scope`. `None` on timeout.
-pub(super) async fn until(home: &Arc<dyn Home>, scope: Scope, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
+pub async fn until(home: &Arc<dyn Home>, scope: Scope, holds: impl Fn(&State) -> bool) -> Option<Arc<State>> {
     let waiting = async {
         let mut subscription = home.hub().subscribe(scope, home.read_local().revision());
         loop {

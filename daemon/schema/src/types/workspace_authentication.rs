@@ -70,7 +70,7 @@ static JWT_AUTHENTICATOR: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-static ISSUER: TypeDescriptor = TypeDescriptor {
+pub(super) static ISSUER: TypeDescriptor = TypeDescriptor {
     name: "Issuer",
     package: "io.kcp.tenancy.v1alpha1",
     go_package: "v1alpha1",
@@ -95,7 +95,7 @@ static ISSUER: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-static CLAIM_VALIDATION_RULE: TypeDescriptor = TypeDescriptor {
+pub(super) static CLAIM_VALIDATION_RULE: TypeDescriptor = TypeDescriptor {
     name: "ClaimValidationRule",
     package: "io.kcp.tenancy.v1alpha1",
     go_package: "v1alpha1",
@@ -109,7 +109,7 @@ static CLAIM_VALIDATION_RULE: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-static CLAIM_MAPPINGS: TypeDescriptor = TypeDescriptor {
+pub(super) static CLAIM_MAPPINGS: TypeDescriptor = TypeDescriptor {
     name: "ClaimMappings",
     package: "io.kcp.tenancy.v1alpha1",
     go_package: "v1alpha1",
@@ -165,7 +165,7 @@ static EXTRA_MAPPING: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-static USER_VALIDATION_RULE: TypeDescriptor = TypeDescriptor {
+pub(super) static USER_VALIDATION_RULE: TypeDescriptor = TypeDescriptor {
     name: "UserValidationRule",
     package: "io.kcp.tenancy.v1alpha1",
     go_package: "v1alpha1",

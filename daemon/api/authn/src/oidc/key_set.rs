@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
@@ -19,7 +19,8 @@ use crate::jws::Compact;
 use hanse_api_egress::Caller;
 use hanse_api_egress::endpoint::Endpoint;
 
-pub(super) struct KeySet {
+/// The keys of one issuer.
+pub struct KeySet {
     issuer: String,
     discovery: Arc<Endpoint>,
     caller: Caller,
@@ -29,6 +30,8 @@ pub(super) struct KeySet {
     /// Held during a fetch, so that waiting requests share the next one.
     last: Mutex<LastFetch>,
     waiting: Semaphore,
+    /// The error of the last completed fetch.
+    failure: ArcSwapOption<String>,
 }
 
 #[derive(Default)]
@@ -37,7 +40,6 @@ struct LastFetch {
     /// The number and the time of the last completed fetch. A client that disconnects cancels its fetch.
     number: u64,
     wall_ms: u64,
-    failed: bool,
 }
 
 impl KeySet {
@@ -62,6 +64,7 @@ impl KeySet {
             begun: AtomicU64::new(0),
             last: Mutex::default(),
             waiting: Semaphore::new(WAITING_MAX),
+            failure: ArcSwapOption::empty(),
         })
     }
 
@@ -85,13 +88,28 @@ impl KeySet {
         if last.number <= begun_before && !is_signed() {
             self.refresh(&mut last, now_ms).await;
         }
-        let why = if last.failed {
+        let why = if self.failure.load().is_some() {
             "the issuer's keys cannot be fetched"
         } else {
             "no key of the issuer has signed the token"
         };
         drop(last);
         if is_signed() { Ok(()) } else { Err(why) }
+    }
+
+    /// Fetches the keys if the last fetch is some seconds old, and no other is under way.
+    pub async fn check(&self, now_ms: u64) {
+        let interval_ms = if self.failure.load().is_some() { RECHECK_MS } else { CHECK_MS };
+        if let Ok(mut last) = self.last.try_lock()
+            && last.wall_ms.abs_diff(now_ms) >= interval_ms
+        {
+            self.refresh(&mut last, now_ms).await;
+        }
+    }
+
+    /// The issuer's URL and the error, if the last fetch has failed.
+    pub fn failure(&self) -> Option<(String, String)> {
+        Some((self.issuer.clone(), self.failure.load().as_deref()?.clone()))
     }
 
     async fn refresh(&self, last: &mut LastFetch, now_ms: u64) {
@@ -101,9 +119,11 @@ impl KeySet {
         last.began = Some(Instant::now());
         let number = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
         let fetched = self.fetch().await;
-        (last.number, last.wall_ms, last.failed) = (number, now_ms, fetched.is_err());
+        (last.number, last.wall_ms) = (number, now_ms);
+        let before = self.failure.swap(fetched.as_ref().err().cloned().map(Arc::new));
         match fetched {
             Ok(keys) => self.keys.store(Arc::new(keys)),
+            Err(why) if before.is_some_and(|before| *before == why) => {}
             Err(why) => tracing::warn!(issuer = self.issuer, why, "the keys of an OIDC issuer cannot be fetched"),
         }
     }
@@ -132,5 +152,8 @@ impl KeySet {
 const FETCH_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Maximum age of the keys before a refresh. Limits how long a withdrawn key still verifies tokens.
 const KEYS_AGE_MS_MAX: u64 = 300_000;
+/// The interval of [`KeySet::check`] after a fetch that has succeeded, and after one that has failed.
+const CHECK_MS: u64 = 30_000;
+const RECHECK_MS: u64 = 5_000;
 /// Further keys of an issuer are ignored.
 const KEYS_MAX: usize = 64;

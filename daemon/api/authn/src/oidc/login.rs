@@ -13,7 +13,7 @@ const DEFAULT_SCOPES: [&str; 3] = ["email", "profile", "offline_access"];
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoginIssuer {
-    url: String,
+    pub(crate) url: String,
     #[serde(rename = "clientID")]
     client_id: String,
     scopes: Vec<String>,
@@ -32,7 +32,7 @@ pub(super) fn advertised(entries: &[spec::Jwt]) -> Result<Vec<LoginIssuer>, Stri
 }
 
 impl LoginIssuer {
-    fn new(issuer: &spec::Issuer, login: &spec::Login) -> Result<Self, &'static str> {
+    pub(super) fn new(issuer: &spec::Issuer, login: &spec::Login) -> Result<Self, &'static str> {
         if !issuer.audiences.contains(&login.client_id) {
             return Err("login.clientID: write one of issuer.audiences");
         }

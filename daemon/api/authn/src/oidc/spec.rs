@@ -1,6 +1,8 @@
 //! The file format of an AuthenticationConfiguration. An empty string means an absent field.
+//!
+//! The serialized form gives the fingerprint. It lacks the way to the issuer, which may differ between regions.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// The whole file.
 #[derive(Default, Deserialize)]
@@ -11,7 +13,7 @@ pub(crate) struct File {
 }
 
 /// Configures whether anonymous requests are allowed, and on which paths.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Anonymous {
     pub(super) enabled: bool,
@@ -19,14 +21,14 @@ pub(crate) struct Anonymous {
 }
 
 /// One exact path.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct AnonymousCondition {
     pub(super) path: String,
 }
 
 /// One issuer, and the mapping from its tokens to users.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct Jwt {
     pub(super) issuer: Issuer,
@@ -37,7 +39,7 @@ pub struct Jwt {
 }
 
 /// The public client with which `hanse login` uses an issuer. Kubernetes does not have this field.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Login {
     #[serde(rename = "clientID")]
@@ -46,19 +48,20 @@ pub(crate) struct Login {
 }
 
 /// A token issuer and its accepted audiences.
-#[derive(Default, Deserialize, PartialEq, Eq)]
+#[derive(Default, Deserialize, Serialize, PartialEq, Eq)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Issuer {
     pub(super) url: String,
-    #[serde(rename = "discoveryURL")]
+    #[serde(rename = "discoveryURL", skip_serializing)]
     pub(super) discovery_url: String,
+    #[serde(skip_serializing)]
     pub(super) certificate_authority: String,
     pub(super) audiences: Vec<String>,
     pub(super) audience_match_policy: String,
 }
 
 /// A claim with its required value, or an expression with its message.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct ClaimRule {
     pub(super) claim: String,
@@ -68,7 +71,7 @@ pub(crate) struct ClaimRule {
 }
 
 /// The sources of a user's name, groups, uid and extra values.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct ClaimMappings {
     pub(super) username: Source,
@@ -78,7 +81,7 @@ pub(crate) struct ClaimMappings {
 }
 
 /// A claim with a prefix, or an expression.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Source {
     pub(super) claim: String,
@@ -87,7 +90,7 @@ pub(crate) struct Source {
 }
 
 /// One key of a user's `extra`.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct Extra {
     pub(super) key: String,
@@ -95,7 +98,7 @@ pub(crate) struct Extra {
 }
 
 /// An expression that the mapped user must satisfy.
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub(crate) struct UserRule {
     pub(super) expression: String,

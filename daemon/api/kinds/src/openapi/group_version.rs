@@ -155,7 +155,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 2;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "849614162D9C12FD39234103C5F9831C5ADCBD3BB02581A4EC45CD538A02FA2A";
+const BUILT_IN_DIGEST: &str = "98441A6A3AC5DADCFECA33B5CA55BC04620E1CCD4AA5A8A2D9C32EAC35C78DCB";
 
 #[cfg(test)]
 mod tests {

@@ -13,6 +13,7 @@ use crate::audit::record::{Arrival, Source};
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::believe;
 use crate::route::passage::Passage;
+use crate::route::people;
 use crate::websocket::Handshake;
 use hanse_api_authn::authenticate::Holder;
 use hanse_api_authn::certificate::ClientCertificate;
@@ -111,13 +112,14 @@ impl Api {
             }
             if !is_void {
                 let authenticated = self.authenticated(received, identified?, body, info)?;
+                let user = Arc::clone(&authenticated.user);
                 let response = self.guarded(authenticated, info).await;
                 let attribution = info.attribution.take();
                 if !info.passage.voids(home, &response) {
                     if let Some(attribution) = attribution {
                         attribution.count(&self.services, response.as_ref().err());
                     }
-                    return response;
+                    return Ok(response?.map(|body| people::until_removed(&self.services, &user, body)));
                 }
             }
             (info.passage, info.warnings) = (Passage::default(), RefusalWarnings::default());
@@ -198,6 +200,6 @@ fn deciding(holder: &Holder, request: &Request) -> Option<ClusterId> {
     match holder {
         Holder::Account(bearer) => Some(bearer.cluster().clone()),
         Holder::Known(user) if request.target == Target::Host && !user.is_administrator() => Some(root()),
-        Holder::Known(_) | Holder::Stranger(_) => None,
+        Holder::Known(_) | Holder::Stranger(..) => None,
     }
 }

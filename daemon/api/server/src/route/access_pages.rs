@@ -7,7 +7,7 @@ use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::value::items;
 use hanse_schema::workspace_mark;
 use hanse_store::state::State;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_authn::user::User;
@@ -81,19 +81,25 @@ pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Quer
 /// Lists the regions with their addresses, because tenants may not list Shards. A region that is away is listed; one
 /// whose Shard has not arrived yet is not.
 pub(super) fn regions(services: &Services) -> Response {
+    json_page(json!({"items": region_list(services)}).to_string().into())
+}
+
+/// The items of [`regions`].
+pub(super) fn region_list(services: &Services) -> Vec<Value> {
     let (state, mut regions) = (services.federation.local().read_local(), services.federation.regions());
     regions.sort_by(|a, b| a.group.cmp(&b.group));
     let items = regions.iter().filter_map(|view| {
         let shard = shard::get(&state, view.group.as_str())?;
         Some(json!({"name": view.region, "server": shard["spec"]["baseURL"].as_str()?}))
     });
-    json_page(json!({"items": Vec::from_iter(items)}).to_string().into())
+    items.collect()
 }
 
 /// Tells `hanse login` where to log in, and which authority verifies this API. The sender's name confirms a login, also
 /// while the home of `root` is away.
 pub(super) fn login(services: &Services, user: &User) -> Response {
-    let issuers = services.authenticator.login_issuers();
+    let of_federation = services.people.issuers().into_iter().filter_map(|issuer| issuer.login.clone());
+    let issuers = services.authenticator.login_issuers(of_federation);
     let page = json!({"issuers": issuers, "certificateAuthority": services.root_ca, "user": user.name});
     json_page(page.to_string().into())
 }

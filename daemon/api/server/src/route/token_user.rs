@@ -11,6 +11,7 @@ use hanse_api_authn::token::account::confirm;
 use hanse_api_authn::token::{Bearer, TokenError};
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
+use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::{ClusterLocation, locate, look};
 use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, Secret};
@@ -77,6 +78,16 @@ pub(crate) async fn of_workspace(
         return Ok(Arc::new(agent::user(&invited)));
     }
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(ApiError::Unauthorized)
+}
+
+/// Tells the sender of a rejected token what the sender can act on.
+pub(crate) fn explained(refusal: ApiError, why: &TokenError, warnings: &RefusalWarnings) -> ApiError {
+    match (&refusal, why) {
+        (ApiError::Unauthorized, TokenError::Unverifiable(_)) => return ApiError::OutOfReach(why.to_string()),
+        (_, TokenError::Ended(what)) => warnings.add(&[format!("{what}: ask your administrator for a new one")]),
+        _ => {}
+    }
+    refusal
 }
 
 /// Whether a provider's service account is in a usable copy of its region's publications. Its controllers then do not

@@ -29,6 +29,7 @@ mod namespaces;
 mod objects;
 mod orphans;
 mod patches;
+mod people;
 mod policies;
 mod publications;
 mod publications_in_moves;

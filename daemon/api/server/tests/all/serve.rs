@@ -32,6 +32,13 @@ static AUTHORITY: LazyLock<rcgen::CertifiedIssuer<'static, rcgen::KeyPair>> = La
         .unwrap()
 });
 
+/// The chain of a client in this group.
+pub(crate) fn certificate_of(group: &str) -> Vec<Vec<u8>> {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::OrganizationName, group);
+    vec![params.signed_by(&rcgen::KeyPair::generate().unwrap(), &*AUTHORITY).unwrap().der().to_vec()]
+}
+
 pub(crate) fn clients() -> Arc<dyn rustls::server::danger::ClientCertVerifier> {
     client_verifier(vec![AUTHORITY.der().clone()]).unwrap()
 }

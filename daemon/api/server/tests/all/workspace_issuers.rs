@@ -15,7 +15,7 @@ use crate::tenants::{ACME, SHOP, WORKSPACES, named, publish, tenants};
 use crate::types::{define, typed};
 
 /// A server whose every page is both its configuration and its keys, and what signs its tokens.
-async fn issuer() -> (Hook, impl Fn(&str, &str) -> String) {
+pub(crate) async fn issuer() -> (Hook, impl Fn(&str, &str) -> String) {
     let der = rcgen::KeyPair::generate().unwrap().serialize_der();
     let key = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &SystemRandom::new()).unwrap();
     let page = Arc::new(OnceLock::<String>::new());

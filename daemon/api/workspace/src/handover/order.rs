@@ -9,11 +9,12 @@ use hanse_api_kinds::stored_object::parsed;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
-use hanse_store::format::WITH_MOVES;
+use hanse_store::format::{WITH_MOVES, WITH_PEOPLE};
 use hanse_store::handover::{Handover, Step};
+use hanse_store::published::PEOPLE;
 use hanse_store::sites::Survival;
 use hanse_store::state::{ROOT, State};
-use hanse_store::transit::{Phase, Transit};
+use hanse_store::transit::{Phase, Transit, scope};
 use hanse_store::txn::{Outcome, Refusal};
 use serde_json::{Value, json};
 
@@ -48,6 +49,7 @@ pub async fn order(services: &Services, id: &ClusterId, to: &GroupId, dry_run: b
         state = merge::until(home, shard::scope(), |now| outdated(now, &regions).is_empty()).await.unwrap_or(state);
     }
     expect_format(&state, id, &regions)?;
+    expect_people_published(&state, id, to)?;
     let (cluster, workspace) = (state.cluster(id).ok_or_else(|| not_here(id))?, workspace(&state, id));
     if cluster.deleting {
         return Err(conflict(&state, id, "it is being deleted".to_owned()));
@@ -164,6 +166,14 @@ fn expect_format(state: &State, id: &ClusterId, regions: &[RegionView]) -> Resul
          upgrade: {names}; upgrade all their daemons, and see `hanse status`"
     );
     Err(conflict(state, id, why))
+}
+
+/// A home of `root` that does not publish its users and issuers would lock them out of all regions.
+fn expect_people_published(state: &State, id: &ClusterId, to: &GroupId) -> Result<(), ApiError> {
+    if format_of(state, to) >= WITH_PEOPLE || PEOPLE.iter().all(|resource| state.count(&scope(resource, id)) == 0) {
+        return Ok(());
+    }
+    Err(conflict(state, id, format!("its users and issuers need format {WITH_PEOPLE}: first upgrade region {to}")))
 }
 
 fn expect_room(state: &State, id: &ClusterId, target: &RegionView) -> Result<(), ApiError> {

@@ -1,0 +1,156 @@
+//! `hanse user`: adds, lists and removes the users whose tokens count in every region.
+
+use std::io;
+use std::time::{Duration, SystemTime};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::Subcommand;
+use hanse_schema::people::{self, NAME_RULE, digits};
+use hanse_schema::value::{items, text, texts};
+use rustix::fs::{FileType, Mode, fchmod, fstat};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::{age_of, say, unix_ms};
+use crate::client::{Client, ClientError};
+use crate::kubeconfig::regions::Region;
+use crate::kubeconfig::{Context, write};
+use crate::members::duration;
+use crate::output::one_line;
+use crate::table::{moment, render};
+
+/// A longer life is a mistake in the unit.
+const LIFE_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Add a user, and print a kubeconfig that works in every region
+    ///
+    /// The token goes to the standard output, and nowhere else: the federation keeps its hash. Only the region that
+    /// holds `root` can add.
+    #[command(after_help = "Examples:
+  hanse user add alice --group dev --expires 90d >alice.yaml
+  hanse grant alice edit root:acme")]
+    Add {
+        /// The name that grants use, such as alice or alice@example.com
+        #[arg(value_parser = name)]
+        name: String,
+        /// A group of the user; repeat it for more. system:kcp:admin makes an administrator
+        #[arg(long = "group", value_name = "GROUP", value_delimiter = ',')]
+        groups: Vec<String>,
+        /// How long the token lasts [default: until the user is removed]
+        #[arg(long, value_name = "TIME", value_parser = life)]
+        expires: Option<Duration>,
+    },
+    /// Show the users that `hanse user add` has added
+    #[command(visible_alias = "ls")]
+    List,
+    /// End a user's token and open requests in every region
+    ///
+    /// Any region can remove, also while others are down. Those take the removal over when they are back.
+    #[command(visible_alias = "rm")]
+    Remove {
+        /// The user
+        name: String,
+    },
+}
+
+fn name(text: &str) -> Result<String, &'static str> {
+    if people::is_user_name(text) { Ok(text.to_owned()) } else { Err(NAME_RULE) }
+}
+
+fn life(text: &str) -> Result<Duration, String> {
+    let life = duration(text).ok().filter(|life| !life.is_zero() && *life <= LIFE_MAX);
+    life.ok_or_else(|| "write a time from 1s to 100 years, such as 12h or 90d".to_owned())
+}
+
+pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String, ClientError> {
+    match verb {
+        Verb::Add { name, groups, expires } => {
+            let content = add(client, name, groups, *expires)?;
+            Ok(if as_json { format!("{content:#}\n") } else { write::text(&content) })
+        }
+        Verb::List => {
+            let response = super::list(client, "user")?;
+            Ok(if as_json { format!("{response:#}\n") } else { table(&response) })
+        }
+        Verb::Remove { name } => {
+            let (response, mut lines) = super::remove(client, "user", name)?;
+            if let Some(paths) = granted(&response) {
+                lines += &one_line(&format!(
+                    "the grants in {paths} stay, and would count for a new user of this name: `hanse revoke` ends them"
+                ));
+                lines.push('\n');
+            }
+            Ok(if as_json { format!("{response:#}\n") } else { lines })
+        }
+    }
+}
+
+/// Returns the kubeconfig. Says on standard error what it has made.
+fn add(client: &Client, name: &str, groups: &[String], life: Option<Duration>) -> Result<Value, ClientError> {
+    let mut secret = [0; people::DIGITS / 2];
+    getrandom::fill(&mut secret).map_err(|error| ClientError::Refused(format!("no token can be made: {error}")))?;
+    let token = people::token(name, &secret);
+    let mut spec = json!({"tokenHash": digits(&Sha256::digest(&token)), "groups": groups});
+    if let Some(life) = life {
+        let end = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() + life;
+        spec["expires"] = moment(end.as_secs().saturating_add(1) * 1000).into();
+    }
+    let added = super::add(client, "user", &json!({"metadata": {"name": name}, "spec": spec}))?;
+    protect_output();
+    let until = spec["expires"].as_str().map_or_else(|| format!("`hanse user remove {name}`"), str::to_owned);
+    say(&format!("added the user {name}; the token lasts until {until}"));
+    say(&match granted(&added) {
+        Some(paths) => format!("Warning: this name has grants already, in {paths}"),
+        None => format!("give the user a role: hanse grant {name} edit WORKSPACE"),
+    });
+    kubeconfig(name, &token, &added)
+}
+
+/// A kubeconfig with a context for each region. The current one is at the home of `root`.
+fn kubeconfig(name: &str, token: &str, added: &Value) -> Result<Value, ClientError> {
+    let mut regions = Region::all(&added["regions"]);
+    regions.sort_by_key(|region| added["region"] != region.name);
+    let Some(first) = regions.first() else {
+        let why = format!("no region has told its address: type `hanse user remove {name}`, and see `hanse status`");
+        return Err(ClientError::Refused(why));
+    };
+    let mut cluster = json!({"server": format!("{}/clusters/root", first.server)});
+    let authority = text(&added["certificate_authority"]);
+    if !authority.is_empty() {
+        cluster["certificate-authority-data"] = STANDARD.encode(authority).into();
+    }
+    let (user_name, user, namespace) = (name.to_owned(), json!({"token": token}), "default".to_owned());
+    Ok(Context { name: first.name.clone(), cluster, user_name, user, namespace }.for_regions(&regions))
+}
+
+/// A shell creates the file of `>alice.yaml` for all to read.
+fn protect_output() {
+    if fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile)
+        && let Err(error) = fchmod(io::stdout(), Mode::RUSR | Mode::WUSR)
+    {
+        say(&format!("Warning: others may be able to read the file: {error}"));
+    }
+}
+
+/// The workspaces that have grants for the name.
+fn granted(response: &Value) -> Option<String> {
+    Some(texts(&response["granted"]).join(", ")).filter(|paths| !paths.is_empty())
+}
+
+fn table(response: &Value) -> String {
+    let now_ms = response["now_ms"].as_u64().unwrap_or_default();
+    let row = |user: &Value| {
+        let (spec, groups) = (&user["spec"], texts(&user["spec"]["groups"]).join(","));
+        let expires = match unix_ms(&spec["expires"]) {
+            None => "never".to_owned(),
+            Some(end_ms) if end_ms <= now_ms => "expired".to_owned(),
+            Some(end_ms) => moment(end_ms),
+        };
+        let groups = if groups.is_empty() { "-".to_owned() } else { groups };
+        vec![text(&user["metadata"]["name"]).to_owned(), groups, expires, age_of(user, now_ms)]
+    };
+    render(&["NAME", "GROUPS", "EXPIRES", "AGE"], &items(&response["items"]).iter().map(row).collect::<Vec<_>>())
+}

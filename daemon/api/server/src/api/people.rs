@@ -1,0 +1,77 @@
+//! What the daemon asks of the server about users and issuers: administrators' commands, and the facts for its status.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hanse_store::published::PEOPLE;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::api::Api;
+pub use crate::route::people::commands::Entry;
+use crate::route::people::commands::{add, list, remove};
+use hanse_api_authn::oidc::key_set::KeySet;
+
+/// The interval for looking for new issuers, and for keys that are due.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// A command of `hanse user` or `hanse issuer`.
+#[derive(Debug)]
+pub enum Command {
+    /// Lists the objects.
+    List,
+    /// Creates this object.
+    Add(Value),
+    /// Removes the object of this name.
+    Remove(String),
+}
+
+impl Api {
+    /// Runs an administrator's command.
+    ///
+    /// # Errors
+    /// One line that says what is wrong, and what to do.
+    pub async fn people(&self, entry: Entry, command: Command) -> Result<Value, String> {
+        match command {
+            Command::List => Ok(list(&self.services, entry).await),
+            Command::Add(object) => Box::pin(add(&self.services, &self.admission, entry, object)).await,
+            Command::Remove(name) => remove(&self.services, entry, &name).await,
+        }
+    }
+
+    /// Whether the federation has users or issuers, as far as this region knows.
+    #[must_use]
+    pub fn has_people(&self) -> bool {
+        let policy = self.services.people.held();
+        PEOPLE.iter().any(|resource| policy.objects(resource).next().is_some())
+    }
+
+    /// Fetches the keys of the issuers, those of the file and those of the federation, until `stop` is set. So
+    /// `hanse status` knows of an issuer that is down before a user does.
+    pub async fn check_issuers(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
+        let rounds = async {
+            loop {
+                join_all(self.key_sets().iter().map(|keys| keys.check(self.services.clock.wall_ms()))).await;
+                sleep(LOOK_EVERY).await;
+            }
+        };
+        tokio::select! {
+            _ = stop.wait_for(|stop| *stop) => {}
+            () = rounds => {}
+        }
+    }
+
+    /// The error of each issuer's last fetch, by its URL.
+    #[must_use]
+    pub fn issuer_errors(&self) -> BTreeMap<String, String> {
+        self.key_sets().iter().filter_map(|keys| keys.failure()).collect()
+    }
+
+    fn key_sets(&self) -> Vec<Arc<KeySet>> {
+        let of_federation = self.services.people.issuers().into_iter().flat_map(|issuer| issuer.jwt.key_sets());
+        self.services.authenticator.key_sets().into_iter().chain(of_federation).collect()
+    }
+}
