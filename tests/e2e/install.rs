@@ -1,6 +1,8 @@
 //! The package is built, and the page about installing is typed as it stands, on machines with networks of their own. Then come the
 //! accidents that an installed daemon has to bear.
 
+mod people;
+
 use std::collections::BTreeMap;
 use std::process::Command;
 
@@ -80,7 +82,8 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
         Ok((name, machine))
     };
     let site = Site(["eu-1", "eu-2", "eu-3", "laptop", "us-1"].into_iter().map(boot).collect::<Result<_>>()?);
-    Machine::connect(&site.0.values().collect::<Vec<_>>())?;
+    let (_, visitor) = boot("visitor")?;
+    Machine::connect(&site.0.values().chain([&visitor]).collect::<Vec<_>>())?;
     site.follow("docs/operate/install.md", |line, printed| {
         if line.starts_with("hansed init") {
             println!("{printed}");
@@ -91,6 +94,11 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
         Ok(())
     })?;
     site.follow("docs/operate/service.md", |_, _| Ok(()))?;
+    people::a_person_comes_and_goes(&site, &visitor)?;
+    the_machines_bear_the_rest(&site)
+}
+
+fn the_machines_bear_the_rest(site: &Site) -> Result<()> {
     for (name, line, shown) in [
         ("laptop", "hanse status 2>&1 || true", "`hansed init` or `hansed join`"),
         ("laptop", "systemctl start hansed; systemctl is-active hansed || true", "inactive"),
