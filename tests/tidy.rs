@@ -47,7 +47,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-usage", &[]),
     ("hanse", &["hanse-agent", "hanse-backup", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
-    ("hanse-sim", &[API, "hanse-base", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"]),
+    (
+        "hanse-sim",
+        &[API, "hanse-base", "hanse-schema", "hanse-store", "hanse-raft", "hanse-sync", "hanse-tree", "hansed"],
+    ),
     (
         "hanse-fuzz",
         &[

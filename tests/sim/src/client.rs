@@ -96,13 +96,13 @@ impl Seat {
     /// See [`Lost`].
     pub async fn ask_as(
         &mut self,
-        user: &'static str,
+        user: &str,
         method: &'static str,
         target: String,
         body: &Value,
     ) -> Result<(u16, Vec<u8>), Lost> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        match self.call(Call::Http(Http { user, method, target, body })).await? {
+        match self.call(Call::Http(Http { user: user.to_owned(), method, target, body })).await? {
             Answer::Http { status, body } => Ok((status, body.to_vec())),
             _ => Err(Lost::NoResponse("another answer")),
         }

@@ -353,5 +353,5 @@ impl Run<'_> {
 
 fn http(method: &'static str, target: &str, body: &Value) -> Call {
     let body = if body.is_null() { String::new() } else { body.to_string() };
-    Call::Http(Http { user: "admin", method, target: target.to_owned(), body })
+    Call::Http(Http { user: "admin".to_owned(), method, target: target.to_owned(), body })
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+pub mod admitted;
 pub mod budget;
 pub mod fence;
 pub mod kept;

@@ -65,8 +65,8 @@ pub enum Answer {
 /// A request of the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Http {
-    /// The bearer token, which is the user's name.
-    pub user: &'static str,
+    /// The bearer token. In the token file it is the user's name.
+    pub user: String,
     /// `GET`, for instance.
     pub method: &'static str,
     /// Path and query.

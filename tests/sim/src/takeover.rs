@@ -340,7 +340,7 @@ impl Run<'_> {
     ) {
         let from = if end == self.standby { end } else { self.world.clients_of(self.world.region_of(end)) };
         let (wire, notes) = (self.world.wire.clone(), Arc::clone(&self.notes));
-        let call = Call::Http(Http { user: "admin", method, target, body });
+        let call = Call::Http(Http { user: "admin".to_owned(), method, target, body });
         self.world.client(async move {
             if let Ok(Answer::Http { status: 200 | 201, body }) = wire.call(from, end, call, PATIENCE).await {
                 let mut notes = notes.lock().unwrap_or_else(PoisonError::into_inner);

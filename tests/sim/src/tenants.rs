@@ -1,9 +1,9 @@
 //! The tenant scenario: users' operations on workspaces, between and during the faults of [`crate::chaos`].
 //!
 //! One [`actor`] performs one action at a time, through any region. A [`model`] records which workspaces and objects
-//! must exist and which users may read them. Two invariants compare the responses with the model:
-//! [`crate::invariants::kept`] and [`crate::invariants::refused`]. Fault periods (storms) alternate with calm ones,
-//! because a revocation may be delayed only during a fault.
+//! must exist, which users exist, and who may read what. Three invariants compare the responses with the model:
+//! [`crate::invariants::kept`], [`crate::invariants::refused`] and [`crate::invariants::admitted`]. Fault periods
+//! (storms) alternate with calm ones, because a revocation may be delayed only during a fault.
 //!
 //! A new feature adds its verb to `Actor::act`, and the verb's effects to the model.
 
@@ -12,6 +12,7 @@ pub mod model;
 
 mod moves;
 mod operator;
+mod people;
 mod probe;
 mod revival;
 

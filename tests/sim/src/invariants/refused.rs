@@ -25,7 +25,13 @@ impl Moment {
     /// Whether a change that a live region acknowledged at that time must be in effect by now.
     #[must_use]
     pub fn is_after(self, change: Duration) -> bool {
-        self.calm_from.is_some_and(|calm| self.at >= change.max(calm) + SPREAD) || self.outlives_copy(change)
+        self.is_calm_since(change) || self.outlives_copy(change)
+    }
+
+    /// Whether a change of that time has had enough time without faults to reach every region.
+    #[must_use]
+    pub fn is_calm_since(self, change: Duration) -> bool {
+        self.calm_from.is_some_and(|calm| self.at >= change.max(calm) + SPREAD)
     }
 
     fn outlives_copy(self, since: Duration) -> bool {

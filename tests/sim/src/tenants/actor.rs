@@ -44,6 +44,8 @@ pub struct Actor {
     pub(super) observer: Observer,
     /// Decides about moves between regions and restores under the own id, in a run that has them.
     pub(super) moves: Option<Dice>,
+    /// Decides about the federation's users.
+    pub(super) people_dice: Dice,
     /// The last backup of each workspace in such a run, with its model of that moment.
     pub(super) archives: BTreeMap<Id, (State, Workspace)>,
     /// The types in `root`, each with the provider that its path named.
@@ -65,11 +67,12 @@ pub(super) enum Outcome {
 impl Actor {
     /// Creates an actor with a client in each region.
     #[must_use]
-    pub fn new(concurrency: Vec<Seat>, dice: Dice, shared: Shared, observer: Observer) -> Self {
+    pub fn new(concurrency: Vec<Seat>, mut dice: Dice, shared: Shared, observer: Observer) -> Self {
         let (backups, formats) = (vec![None; concurrency.len()], vec![format::FIRST; concurrency.len()]);
         let (model, shut_out, types, unsure_places, bulky, serial) = Default::default();
         Self {
             concurrency,
+            people_dice: dice.fork("people"),
             dice,
             shared,
             model,
@@ -100,6 +103,7 @@ impl Actor {
             if self.draws_move(80_000) {
                 self.revive().await;
             }
+            self.act_on_people().await;
             self.try_again().await;
         }
         while !self.is_at_rest().await {

@@ -17,6 +17,42 @@ pub struct Model {
     pub workspaces: BTreeMap<Id, Workspace>,
     /// The regions that are lost for good, and since when.
     pub lost_regions: BTreeMap<usize, Duration>,
+    /// The FederationUsers whose creation was acknowledged, oldest first.
+    pub people: Vec<Person>,
+}
+
+/// One FederationUser.
+#[derive(Debug, Clone)]
+pub struct Person {
+    /// Its name, which a later one may have, too.
+    pub name: String,
+    /// Its token.
+    pub token: String,
+    /// Its uid.
+    pub uid: String,
+    /// The time when its creation was acknowledged.
+    pub added: Duration,
+    /// Whether a removal of unknown outcome has named it, or a restore may have lost it.
+    pub is_unsure: bool,
+    /// Its first acknowledged removal.
+    pub removal: Option<Removal>,
+}
+
+/// The removal of a FederationUser.
+#[derive(Debug, Clone)]
+pub struct Removal {
+    /// The time when it was acknowledged.
+    pub at: Duration,
+    /// The regions that certainly have its record. Without any, the user may be back.
+    pub holders: BTreeSet<usize>,
+}
+
+impl Person {
+    /// Whether its token must count.
+    #[must_use]
+    pub fn is_welcome(&self) -> bool {
+        !self.is_unsure && self.removal.is_none()
+    }
 }
 
 /// One workspace.

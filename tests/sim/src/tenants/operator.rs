@@ -40,6 +40,7 @@ impl Actor {
         for one in self.model.workspaces.values_mut() {
             one.order_is_open |= one.is_ordered && state.format() < format::WITH_ORDERS;
         }
+        self.forget_people_of(region, &then.people);
         self.strike(region, Some(state)).await;
         let now = self.now();
         self.model.restore(region, &then, now);
@@ -50,6 +51,7 @@ impl Actor {
     pub(super) async fn lose_region(&mut self) -> Option<()> {
         (self.living_regions().len() == 3 && self.dice.happens(300_000)).then_some(())?;
         let region = *self.dice.pick(&[1, 2]);
+        self.forget_people_of(region, &[]);
         self.strike(region, None).await;
         let now = self.now();
         self.model.lost_regions.insert(region, now);
