@@ -41,7 +41,8 @@ pub(crate) fn upgrade(kube: &Kube, server: &str, method: Method, path: &str) -> 
         }
         let mut connection = TokioIo::new(hyper::upgrade::on(response).await.map_err(explained)?);
         let mut far = tokio::net::UnixStream::from_std(far).map_err(explained)?;
-        // The task ends with either side. After an error the reader of `near` meets an early end.
+        // After an error the reader of `near` meets an early end.
+        #[expect(clippy::disallowed_methods, reason = "the task ends with either connection, or with the command")]
         drop(tokio::spawn(async move { tokio::io::copy_bidirectional(&mut far, &mut connection).await }));
         Ok::<_, String>(None)
     };
