@@ -21,7 +21,10 @@ pub(super) struct Status {
 
 impl Status {
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(String, Value), ClientError> {
-        let all = bindings(kube, workspace)?;
+        let all = match bindings(kube, workspace) {
+            Err(refusal @ ClientError::Status { .. }) => usable(kube, workspace).ok_or(refusal)?,
+            all => all?,
+        };
         let shown = match &self.binding {
             Some(name) => vec![named(&all, workspace, name)?],
             None => all.iter().collect(),
@@ -39,6 +42,14 @@ pub(super) fn bindings(kube: &Kube, workspace: &str) -> Result<Vec<Value>, Clien
     let is_built_in = |binding: &&Value| matches!(bound_to(binding), ["root", "tenancy.kcp.io" | "topology.kcp.io"]);
     let all = kube.get(&format!("/clusters/{workspace}{APIS}/v1alpha2/apibindings"))?;
     Ok(items(&all["items"]).iter().filter(|binding| !is_built_in(binding)).cloned().collect())
+}
+
+/// The bindings whose resources the user may list, if there are any.
+fn usable(kube: &Kube, workspace: &str) -> Option<Vec<Value>> {
+    let namespace = kube.context().ok()?.namespace;
+    let namespace = if namespace.is_empty() { "default".to_owned() } else { escaped(&namespace) };
+    let page = kube.get(&format!("/clusters/{workspace}/access/bindings?namespace={namespace}")).ok()?;
+    Some(items(&page["items"]).to_vec()).filter(|all| !all.is_empty())
 }
 
 pub(super) fn named<'a>(all: &'a [Value], workspace: &str, name: &str) -> Result<&'a Value, ClientError> {

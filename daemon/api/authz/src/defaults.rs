@@ -140,7 +140,10 @@ fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
             vec![
                 on("create", AUTHORIZATION, "selfsubjectaccessreviews selfsubjectrulesreviews"),
                 on("create", "authentication.k8s.io", "selfsubjectreviews"),
-                paths("get", "/access/workspaces /access/exports /access/who-can /access/agents /budget"),
+                paths(
+                    "get",
+                    "/access/workspaces /access/exports /access/bindings /access/who-can /access/agents /budget",
+                ),
             ],
         ),
         (

@@ -219,6 +219,8 @@ pub enum RequestKind {
     Login,
     /// `/access/who-can`: the subjects to which a logical cluster's bindings grant a permission.
     WhoCan,
+    /// `/access/bindings`: the APIBindings of a logical cluster whose resources the user may list.
+    MyBindings,
     /// `/move`: creates, gets or deletes the move of a logical cluster to another region.
     Move(Verb),
     /// `/budget`: the budgets that a logical cluster draws on, and their use.
@@ -451,6 +453,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["access", "login"] if *target == Target::Host => RequestKind::Login,
         ["access", "agents"] => RequestKind::AgentPlace,
         ["access", "who-can"] => RequestKind::WhoCan,
+        ["access", "bindings"] if matches!(target, Target::Cluster(_)) => RequestKind::MyBindings,
         ["budget"] if matches!(target, Target::Cluster(_)) => RequestKind::Budget,
         ["move"] if matches!(target, Target::Cluster(_)) => {
             return match method.as_str() {

@@ -135,7 +135,10 @@ async fn route_non_resource(
         (RequestKind::Top, RouteTarget::Here(located)) => {
             Box::pin(crate::top::respond(services, &authenticated.request, &located.cluster)).await
         }
-        (RequestKind::Top, RouteTarget::Elsewhere(located)) => {
+        (RequestKind::MyBindings, RouteTarget::Here(located)) => {
+            Box::pin(access_pages::my_bindings(services, &authenticated, &located.cluster)).await
+        }
+        (RequestKind::Top | RequestKind::MyBindings, RouteTarget::Elsewhere(located)) => {
             Box::pin(forwarding::forward(services, authenticated, located)).await
         }
         (RequestKind::WhoCan, RouteTarget::Here(located)) => {

@@ -1,9 +1,10 @@
 //! Access queries that Kubernetes has no API for: the workspaces that a user may enter, the exports that a user may
-//! bind, the subjects that may perform an action, the regions that serve them all, and the issuers to log in at.
+//! bind, the bindings that a user may use, the subjects that may perform an action, the regions that serve them all, and the issuers to log in at.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::{ClusterId, GroupId};
+use hanse_schema::export::{BINDINGS, resource_of};
 use hanse_schema::value::items;
 use hanse_schema::workspace_mark;
 use hanse_store::state::State;
@@ -23,6 +24,7 @@ use hanse_api_http::request::EXPORT_SERVICE;
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::shard;
+use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::workspace_type::region_urls;
 use hanse_api_publication::copy::{self, Origin};
 use hanse_api_publication::excerpt::{EXPORTS, scope};
@@ -156,6 +158,35 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
         }
     }
     Ok(json_page(json!({"items": Vec::from_iter(found.values()), "incomplete": incomplete}).to_string().into()))
+}
+
+/// Lists the APIBindings with a resource that the user may list, in the query's `namespace` or in all. Whoever orders
+/// from an API must see why it does not work, and no role below `admin` reads APIBindings.
+pub(super) async fn my_bindings(
+    services: &Services,
+    authenticated: &AuthenticatedRequest<'_>,
+    cluster: &ClusterId,
+) -> Result<Response, ApiError> {
+    let state = services.federation.local().read_linearizable().await?;
+    let (policy, namespace) = (services.policies.held(&state, cluster), authenticated.request.query.text("namespace"));
+    let rights = Rights::of(&authenticated.user, &policy);
+    let may_list = |resource: &Value| {
+        let (group, plural) = resource_of(resource);
+        rights.grant(&Action { namespace, ..Action::new("list", group, plural, "") })
+    };
+    let (all, mut found) = (scope(BINDINGS, Some(cluster)), Vec::new());
+    for (key, object) in state.list(&all, None) {
+        tokio::task::coop::consume_budget().await;
+        let binding = parsed(&object.bytes())?;
+        if items(&binding["status"]["boundResources"]).iter().any(may_list) {
+            let own = &binding["metadata"];
+            let annotations = json!({"kcp.io/path": own["annotations"]["kcp.io/path"]});
+            let metadata =
+                json!({"name": key.name(), "annotations": annotations, "deletionTimestamp": own["deletionTimestamp"]});
+            found.push(json!({"metadata": metadata, "spec": binding["spec"], "status": binding["status"]}));
+        }
+    }
+    Ok(json_page(json!({"items": found}).to_string().into()))
 }
 
 fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId> {

@@ -240,7 +240,7 @@ pub(crate) fn is_question(request: &Request) -> bool {
 /// Whether only the home can serve the request. Every region holds all Workspaces and Shards.
 pub(crate) fn is_for_home(request: &Request) -> bool {
     match &request.kind {
-        RequestKind::Top => true,
+        RequestKind::Top | RequestKind::MyBindings => true,
         RequestKind::Resource(path) => !hanse_api_workspace::is_projected(path) && !is_shards(path),
         RequestKind::Discovery(_)
         | RequestKind::OpenApi(_)

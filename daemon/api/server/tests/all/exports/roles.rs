@@ -49,6 +49,18 @@ async fn make_old(us: &Region, resource: &str, name: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn whoever_may_list_a_bound_resource_sees_the_state_of_its_binding() {
+    let all = offered(&Value::Null).await;
+    staff(&all[1]).await;
+    all[1].bind("boats").await;
+    let page = format!("{GLOBEX}/access/bindings?namespace=default");
+    for region in &all[..2] {
+        assert_eq!(region.get_by("vera", &page).await.expect(200)["items"][0]["status"]["phase"], "Bound");
+        assert_eq!(region.get_by("guest", &page).await.expect(200)["items"], json!([]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_roles_cover_a_bound_resource_as_its_export_says_and_while_it_is_bound() {
     let all = offered(&Value::Null).await;
     let (us, export) = (&all[1], format!("{ACME}{EXPORTS}/boats"));
