@@ -128,14 +128,17 @@ impl BackupCommand {
             }
             Self::Show { file } => return Ok(told(file, check(file)?, "")),
         };
-        let client = &match (client.of_region(region.as_deref()), self) {
-            (Err(ClientError::Regions { .. }), Self::Workspace { path, .. }) => {
+        let client = &match self {
+            // Any region knows the home, so the context's own need not respond.
+            Self::Workspace { path, region: None, .. } if client.is_remote() => {
                 client.in_region(&home(client, path)?)?
             }
-            (Ok(_), Self::Workspace { path, region: None, .. }) if client.is_remote() => {
-                client.in_region(&home(client, path)?)?
-            }
-            (chosen, _) => chosen?,
+            _ => match (client.of_region(region.as_deref()), self) {
+                (Err(ClientError::Regions { .. }), Self::Workspace { path, .. }) => {
+                    client.in_region(&home(client, path)?)?
+                }
+                (chosen, _) => chosen?,
+            },
         };
         let ((head, whole), answer) = fetch(client, &request, file, form)?;
         if let Self::Workspace { path, recursive: true, .. } = self {

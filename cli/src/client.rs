@@ -257,11 +257,6 @@ impl Client {
         Err(failure)
     }
 
-    /// Returns a client for a change that any region can make.
-    pub(crate) fn anywhere(&self) -> Result<Self, ClientError> {
-        Ok(self.or_remote(self.remote.as_ref().map(Remote::anywhere).transpose()?))
-    }
-
     /// Returns a client for the first responding daemon of a region.
     ///
     /// # Errors

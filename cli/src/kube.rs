@@ -89,6 +89,7 @@ impl Kube {
     pub(crate) fn reached(&self) -> Result<Context, ClientError> {
         let own = self.context()?;
         match &self.via {
+            Some(region) if region.server == own.server().0 => Ok(own),
             Some(region) => own.at(region),
             None => Ok(self.session().reached.get_or_insert_with(|| failover::choose(&own)).clone()),
         }
@@ -105,6 +106,12 @@ impl Kube {
             return Err(ClientError::Refused(format!("there is no region {name}: take one of {}", names.join(", "))));
         };
         Ok(Self { via: Some(region.clone()), ..self.clone() })
+    }
+
+    /// A client that sends all requests to the server of the selected or the reached context.
+    pub(crate) fn only_at(&self, context: &Context) -> Self {
+        let region = Region { name: context.name.clone(), server: context.server().0.to_owned() };
+        Self { via: Some(region), ..self.clone() }
     }
 
     /// Asks for the federation's regions. The path is outside all workspaces, so no mounted cluster can respond.

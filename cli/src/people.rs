@@ -14,7 +14,7 @@ use crate::table::age;
 /// Creates an object at the home of `root`. `entry` is `user` or `issuer`.
 fn add(client: &Client, entry: &str, object: &Value) -> Result<Value, ClientError> {
     let request = json!({"request": "add-person", "entry": entry, "object": object.to_string()});
-    let first = known(client.anywhere()?.ask(&request))?;
+    let first = known(client.ask(&request))?;
     let Some(home) = first["home"].as_str() else { return Ok(first) };
     let only =
         |advice: &str| ClientError::Refused(format!("only region {home}, which holds `root`, adds {entry}s{advice}"));
@@ -42,7 +42,7 @@ fn list(client: &Client, entry: &str) -> Result<Value, ClientError> {
 
 /// Removes an object through any region. Returns the response, and the lines that say where the removal counts.
 fn remove(client: &Client, entry: &str, name: &str) -> Result<(Value, String), ClientError> {
-    let response = known(client.anywhere()?.ask(&json!({"request": "remove-person", "entry": entry, "name": name})))?;
+    let response = known(client.ask(&json!({"request": "remove-person", "entry": entry, "name": name})))?;
     let (done, waiting): (Vec<&Value>, Vec<&Value>) =
         items(&response["regions"]).iter().partition(|region| region["error"].is_null());
     let done: Vec<&str> = done.iter().map(|region| text(&region["region"])).collect();

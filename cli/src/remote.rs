@@ -5,8 +5,9 @@ use std::os::unix::net::UnixStream;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use hanse_schema::value::text;
 use http::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::client::ClientError;
 use crate::kube::{Kube, admin, escaped, unless};
@@ -18,8 +19,8 @@ const COMMANDS: [&str; 8] = ["status", "tree", "explain", "members", "backup", "
 #[derive(Debug, Clone)]
 pub(crate) struct Remote {
     kube: Kube,
-    /// The URL of the region that must get the requests.
-    server: Option<String>,
+    /// Set once a region must get all requests: the daemon that has responded at its address.
+    daemon: Option<String>,
 }
 
 /// Adds `--kubeconfig` and `--context` to each of [`COMMANDS`].
@@ -44,55 +45,63 @@ impl Remote {
             let why = "--kubeconfig and --context cannot be used with --socket or --data-dir";
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, why));
         }
-        Ok((is_asked || !is_local && kube.context().is_ok()).then_some(Self { kube, server: None }))
+        Ok((is_asked || !is_local && kube.context().is_ok()).then_some(Self { kube, daemon: None }))
     }
 
-    /// Sends a request, and returns the response.
+    /// Sends a request, and returns the response. Unless a region was chosen, another one replaces a silent one.
     pub(crate) fn ask(&self, request: &Value, is_question: bool) -> Result<Value, ClientError> {
         let path = path(request);
-        self.served(match &self.server {
-            None if is_question => self.kube.get(&path),
-            Some(server) if is_question => self.kube.get_at(server, &path),
-            _ => admin::post(&self.kube, &self.server()?, &path),
+        if !is_question {
+            return self.served(self.kube.post(&path, &Value::Null));
+        }
+        self.served(self.kube.get(&path)).map_err(|error| match error {
+            // 410: the daemon has left its region.
+            ClientError::Status { reason, message } if reason == "Expired" => {
+                ClientError::Gone { daemons: Vec::from_iter(self.daemon.clone()), why: message }
+            }
+            error => error,
         })
     }
 
     /// Starts a transfer. The stream has the bytes that the admin socket would have.
     pub(crate) fn open(&self, request: &Value) -> Result<UnixStream, ClientError> {
         let method = if request["request"] == "backup" { Method::GET } else { Method::POST };
-        self.served(admin::upgrade(&self.kube, &self.server()?, method, &path(request)))
+        self.served(admin::upgrade(&self.kube, method, &path(request)))
     }
 
-    /// A client for the named region, or else for that of the context.
+    /// A client for the named region, or else for that of the context. No other region replaces it.
     pub(crate) fn of_region(&self, region: Option<&str>) -> Result<Self, ClientError> {
-        let at = |server: String| Self { server: Some(server), kube: self.kube.clone() };
-        let Some(region) = region else { return Ok(at(self.server()?)) };
-        let is_at =
-            |server: &str| self.served(self.kube.get_at(server, "/admin/version")).map(|own| own["region"] == region);
-        // The context may know a better address of its own region than the Shard does.
-        let own = self.server()?;
-        let unknown = match is_at(&own) {
-            Ok(true) => return Ok(at(own)),
-            Ok(false) => ClientError::Refused(format!("there is no region {region}: look at `hanse status`")),
-            Err(error) => error,
+        let Some(region) = region else {
+            return match Self::connect(self.kube.only_at(&self.kube.context()?)) {
+                Ok((own, _)) => Ok(own),
+                Err(ClientError::NoResponse { server, why }) => Err(ClientError::Refused(format!(
+                    "no response from {server}: {why}: this command acts on the context's region; for another one, \
+                     give --region NAME"
+                ))),
+                Err(error) => Err(error),
+            };
         };
-        let shard = self.kube.get(&format!("/clusters/root/apis/core.kcp.io/v1alpha1/shards/{}", escaped(region)));
-        let Some(server) = shard.ok().and_then(|shard| shard["spec"]["baseURL"].as_str().map(str::to_owned)) else {
-            return Err(unknown);
-        };
-        if !is_at(&server)? {
-            return Err(ClientError::Refused(format!("{server} is not region {region}: give its --context")));
+        // The context may know a better address of its own region than the federation does.
+        let (reached, its_region) = Self::connect(self.kube.only_at(&self.kube.reached()?))?;
+        if its_region == region {
+            return Ok(reached);
         }
-        Ok(at(server))
+        let (named, its_region) = Self::connect(self.kube.via(region)?)?;
+        if its_region != region {
+            return Err(ClientError::Refused(format!(
+                "the address of region {region} leads to region {its_region}: type `hanse kubeconfig update`, or give \
+                 a --context of region {region}"
+            )));
+        }
+        Ok(named)
     }
 
-    /// A client for the context's region if that is ready, or else for another one.
-    pub(crate) fn anywhere(&self) -> Result<Self, ClientError> {
-        Ok(Self { server: Some(self.kube.reached()?.server().0.to_owned()), kube: self.kube.clone() })
-    }
-
-    fn server(&self) -> Result<String, ClientError> {
-        self.server.clone().map_or_else(|| Ok(self.kube.context()?.server().0.to_owned()), Ok)
+    /// Asks the only server of `kube` for its daemon. Also returns that daemon's region.
+    fn connect(kube: Kube) -> Result<(Self, String), ClientError> {
+        let unnamed = Self { kube, daemon: None };
+        let version = unnamed.ask(&json!({"request": "version"}), true)?;
+        let [daemon, region] = ["name", "region"].map(|field| text(&version[field]).to_owned());
+        Ok((Self { daemon: Some(daemon), ..unnamed }, region))
     }
 
     /// Explains a 404. `/admin` reports an unknown workspace or member with 400.
@@ -100,7 +109,7 @@ impl Remote {
         let Some(response) = unless("NotFound", response)? else {
             return Err(ClientError::Refused(format!(
                 "{} takes no administrative commands: it is older than Hanse 0.3.0, or no Hanse; type this on a daemon's machine",
-                self.server()?
+                self.kube.reached()?.server().0
             )));
         };
         Ok(response)
@@ -119,7 +128,7 @@ fn parameters(name: &str, value: &Value) -> Vec<String> {
         _ if name == "request" || value.is_null() => Vec::new(),
         Value::Object(fields) => fields.iter().flat_map(|(name, value)| parameters(name, value)).collect(),
         Value::Array(items) => items.iter().flat_map(|item| parameters(name, item)).collect(),
-        Value::String(text) => vec![format!("{name}={}", escaped(text))],
+        Value::String(string) => vec![format!("{name}={}", escaped(string))],
         plain => vec![format!("{name}={plain}")],
     }
 }

@@ -16,6 +16,8 @@ use super::credentials::Credentials;
 use crate::client::ClientError;
 use crate::output::one_line;
 
+/// The value of `User-Agent`.
+pub(super) const PROGRAM: &str = concat!("hanse/", env!("CARGO_PKG_VERSION"));
 /// For a request with all its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit of retries after a response with `Retry-After`, as in client-go.
@@ -136,7 +138,7 @@ pub(super) async fn transfer(
     body: Vec<u8>,
     response_bytes_max: usize,
 ) -> Result<Response<Vec<u8>>, Silence> {
-    let builder = builder.header(USER_AGENT, concat!("hanse/", env!("CARGO_PKG_VERSION")));
+    let builder = builder.header(USER_AGENT, PROGRAM);
     let response = client.send(builder.body(body.into()).map_err(explained)?).await.map_err(|error| match error {
         kube_client::Error::Service(error) => Silence {
             why: explained(&*error),

@@ -50,9 +50,9 @@ impl Remote {
             return self.prepare(request);
         }
         let response = self.administration.respond(request).await.map_err(ApiError::BadRequest)?;
-        // This daemon has left its region.
+        // 410: this daemon has left its region.
         if let Some(why) = response["error"].as_str() {
-            return Err(ApiError::Unavailable(why.to_owned()));
+            return Err(ApiError::Expired(why.to_owned()));
         }
         Ok(AdminResponse::Json(response))
     }

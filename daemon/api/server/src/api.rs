@@ -330,6 +330,9 @@ impl Api {
         if *self.services.closing.borrow() && !health {
             let why = if *self.stopping.borrow() {
                 "the server is shutting down, please try again"
+            } else if authenticated.request.kind == RequestKind::Admin {
+                // 410, because `hanse members remove` waits for this.
+                return Err(ApiError::Expired("this daemon has left its region: ask another one".to_owned()));
             } else {
                 "the server belongs to its region no more, please ask another one"
             };

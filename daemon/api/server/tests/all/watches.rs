@@ -194,6 +194,7 @@ async fn who_belongs_to_its_region_no_more_serves_nothing_and_is_still_asked_whe
     assert_eq!(watch.next().await, None);
     let refused = region.get(&format!("{MAPS}?resourceVersion=0")).await.expect(503);
     assert!(refused["message"].as_str().unwrap().contains("no more"), "{refused}");
+    assert_eq!(region.get("//admin/members").await.expect(410)["reason"], "Expired");
     assert_eq!(region.get("//readyz").await.status, 200, "that is for the daemon's own checks to say");
 }
 
