@@ -171,8 +171,8 @@ fn told(answer: &Value) -> String {
 }
 
 const PIECE_BYTES: usize = 256 * 1024;
-/// The ids of one request. Each may need a commit of its own.
-const RELEASED_AT_ONCE: usize = 100;
+/// The ids of one request. Each may need a commit of its own, and is one of the 100 parameters that the API allows.
+const RELEASED_AT_ONCE: usize = 64;
 
 #[cfg(test)]
 mod tests {
