@@ -93,8 +93,8 @@ impl Files {
 }
 
 async fn line(output: &mut (impl AsyncWrite + Unpin), value: Value) -> io::Result<Value> {
-    output.write_all(&Bytes::from(format!("{value}\n"))).await?;
-    output.flush().await?;
+    frames::in_time(output.write_all(&Bytes::from(format!("{value}\n")))).await?;
+    frames::in_time(output.flush()).await?;
     Ok(value)
 }
 

@@ -88,7 +88,8 @@ pub(crate) async fn take_in(
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+/// Fails a read or a write that takes longer than [`IDLE_MAX`].
+pub(crate) async fn in_time<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let late = || io::Error::new(io::ErrorKind::TimedOut, "the other side does not go on");
     timeout(IDLE_MAX, work).await.map_err(|_elapsed| late())?
 }

@@ -29,6 +29,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::admin::backup::BackupOptions;
 use crate::admin::files::Files;
+use crate::admin::frames::in_time;
 use crate::admin::restore_workspace::RestoreOptions;
 use crate::members::order::{Force, Role};
 
@@ -340,7 +341,7 @@ pub(crate) async fn transfer(
         }
         _ => return Err(io::ErrorKind::InvalidInput.into()),
     };
-    output.shutdown().await?;
+    in_time(output.shutdown()).await?;
     Ok(last)
 }
 
