@@ -348,8 +348,9 @@ impl Client {
 /// The next step for a user who has found no daemon in a directory.
 fn advice(directory: &Path) -> &'static str {
     if directory != Path::new(STATE_DIRECTORY) {
-        "this command works on a daemon's machine, and takes no kubeconfig: type it there, say where the daemon is with \
-         --data-dir DIR or --socket PATH, or start a federation with `hansed up`"
+        "say where one is with --data-dir DIR or --socket PATH, or start a federation with `hansed up`; on a machine \
+         without a daemon, `status`, `tree`, `explain`, `members`, `backup` and `restore` take an administrator's \
+         --kubeconfig FILE"
     } else if Path::new(INSTALLED).exists() {
         "start it with `systemctl start hansed`, and see `journalctl -u hansed`"
     } else {
