@@ -1,5 +1,7 @@
 //! Administration through the API: administrators pass and are audited, and tenants reach no route.
 
+mod refusals;
+
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
@@ -8,16 +10,13 @@ use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 
 use crate::identity::reconfigure;
+use crate::runtime;
 use crate::shell::{Shell, Step, fails, works};
 
-/// `refused FLAGS` prints how many of the 14 routes give 403.
+/// The shell's directory has no daemon.
 const FUNCTIONS: &str = r#"
 exec 2>&1
 data=$(dirname "$KUBECONFIG"); hanse() { "$HANSE" "$@"; }
-refused() { {
-  for name in version status tree explain members backup; do kubectl "$@" get --raw /admin/$name; done
-  for name in promote demote remove transfer send-parcel drop-parcel restore release; do kubectl "$@" create --raw /admin/$name -f /dev/null; done
-} 2>&1 | grep -c "only the federation's administrators"; }
 "#;
 
 const STEPS: &[Step] = &[
@@ -45,13 +44,29 @@ const STEPS: &[Step] = &[
     works("kubectl get --raw '/admin/status?request=tokens'", &["\"daemons\""]),
     fails("kubectl get --raw '/admin/remove?name=us-1'", &["MethodNotAllowed"]),
     fails("kubectl get --raw '/admin/backup?to=/tmp/file'", &["unknown field"]),
-    // Both are cluster-admin in `root`, whose roles decide about other paths at the host.
-    works(
-        "hanse grant alice cluster-admin root; hanse grant serviceaccount:default:default cluster-admin root
-         refused --token alice-secret; refused --token $(kubectl create token default)",
-        &["\n14\n14\n"],
+    // Only the federation's authority vouches for the address of another region.
+    fails(
+        "cp $KUBECONFIG open; export KUBECONFIG=open; kubectl config set-cluster eu --insecure-skip-tls-verify
+         hanse backup region --region us --to open.backup --context eu",
+        &["has no authority"],
     ),
-    works("refused --as someone --as-group system:kcp:admin", &["14"]),
+];
+
+/// `eu`, the region of the context and the home of `root`, is dead.
+const WITHOUT_EU: &[Step] = &[
+    works(
+        "hanse status --context eu; echo \"<$?>\"; hanse tree --context eu; hanse explain root:shop --context eu
+         hanse members promote us-1 --context eu",
+        &["using region us", "<3>", "shop", "us-1 is a voter"],
+    ),
+    works(
+        "hanse backup region --region us --to later.backup --context eu
+         hanse backup workspace root:shop --to later-shop.backup --context eu
+         hanse restore workspace --from later-shop.backup --to root:later --region us --context eu",
+        &["wrote later.backup", "wrote later-shop.backup", "root:later is restored"],
+    ),
+    fails("hanse backup region --to eu.backup --context eu", &["no response from", "give --region"]),
+    fails("hanse restore workspace --from shop.backup --to root:other --context eu", &["give --region"]),
 ];
 
 #[test]
@@ -65,13 +80,24 @@ fn administrators_work_through_the_api_and_tenants_do_not() -> Result<()> {
         fs::write(federation.path().join(name).join("audit-policy.yaml"), example("yaml")?)?;
     }
     let tokens = federation.path().join("pki/tokens.csv");
-    fs::write(&tokens, fs::read_to_string(&tokens)? + "alice-secret,alice,alice\n")?;
+    fs::write(&tokens, fs::read_to_string(&tokens)? + refusals::TOKENS)?;
     reconfigure(&mut federation, "[api]\n", &format!("{}[api]\n", example("toml")?))?;
     let first = format!("HANSE='{}'{FUNCTIONS}", binary("hanse")?.display());
-    Shell::new(&federation, &[])?.beginning_with(first).run_all(STEPS)?;
+    let shell = Shell::new(&federation, &[])?.beginning_with(first);
+    shell.run_all(STEPS)?;
+    runtime()?.block_on(Box::pin(refusals::only_administrators_pass(&federation)))?;
     federation.terminate("eu-1")?;
-    let log = fs::read_to_string(federation.path().join("eu-1/audit.log"))?;
+    shell.run_all(WITHOUT_EU)?;
+    federation.terminate("us-1")?;
+    let log_of = |name: &str| fs::read_to_string(federation.path().join(name).join("audit.log"));
+    let log = log_of("eu-1")? + &log_of("us-1")?;
     for pieces in [
+        ["/admin/status", "kcp-admin", "allow"],
+        ["/admin/tree?path=root", "kcp-admin", "allow"],
+        ["/admin/explain?path=root:shop", "kcp-admin", "allow"],
+        ["/admin/members", "kcp-admin", "allow"],
+        ["/admin/promote?name=us-1", "kcp-admin", "allow"],
+        ["/admin/backup?workspace=root:shop", r#""userAgent":"hanse/"#, r#"outcome":"done"#],
         ["/admin/restore?to=root:copy", "kcp-admin", r#"outcome":"done"#],
         ["/admin/restore?to=root:shop", "kcp-admin", "is there already"],
         ["/admin/backup", "alice", "forbid"],

@@ -211,9 +211,18 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::request`].
-    pub async fn get_with(&self, (name, value): (&str, &str), path: &str) -> Result<Answer> {
+    pub async fn get_with(&self, header: (&str, &str), path: &str) -> Result<Answer> {
+        self.request_with(Method::GET, &[header], path).await
+    }
+
+    /// A request without a body, with more headers.
+    ///
+    /// # Errors
+    /// As [`Client::request`].
+    pub async fn request_with(&self, method: Method, headers: &[(&str, &str)], path: &str) -> Result<Answer> {
         let whole = async {
-            let request = Request::builder().header("accept", "application/json").header(name, value);
+            let request = Request::builder().method(method).header("accept", "application/json");
+            let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
             let answer = self.dispatch(request, path, Bytes::new()).await?;
             let (head, body) = answer.into_parts();
             Ok(Answer { status: head.status, headers: head.headers, body: body.collect().await?.to_bytes() })
