@@ -86,14 +86,18 @@ impl Login {
     fn first(&self, url: &str, as_json: bool) -> Result<String, ClientError> {
         let mut server = server_of(url)?;
         let (file, fingerprint) = (self.certificate_authority.as_deref(), self.fingerprint.as_deref());
-        let page = authority::establish(&mut server, &self.kube.kubeconfig_or_empty()?, file, fingerprint)?;
-        let (session, name) = self.log_in(&server, &page, None)?;
-        let regions = Kube::of(&with_token(&server, &session)).regions()?;
-        let mut contexts = contexts(&server, &regions, self.prefix.as_deref().unwrap_or_default());
+        let kubeconfig = self.kube.kubeconfig_or_empty()?;
+        let page = authority::establish(&mut server, &kubeconfig, file, fingerprint)?;
+        let registration = self.registration(&page, None)?;
+        let mut contexts =
+            contexts(&server, &Region::all(&page["regions"]), self.prefix.as_deref().unwrap_or_default());
+        let is_login = |user: &Value| plugin::id(user).is_some();
+        kubeconfig.replaced(&contexts, is_login)?;
+        let (session, name) = self.log_in(&server, registration)?;
         // The files may have changed while the user was in the browser.
         let kubeconfig = self.kube.kubeconfig_or_empty()?;
         // Other contexts and running programs may use the former login, so it keeps its name and its id.
-        let former = kubeconfig.replaced(&contexts, |user| plugin::id(user).is_some())?;
+        let former = kubeconfig.replaced(&contexts, is_login)?;
         let id = former.as_ref().and_then(|former| plugin::id(&former.user)).map_or_else(cache::new_id, str::to_owned);
         for context in &mut contexts {
             context.user = plugin::user(&id);
@@ -116,14 +120,18 @@ impl Login {
         let cache = cache_of(&self.kube).map_err(|error| ClientError::Refused(format!("{error}; or {advice}")))?;
         let server = Context { user: json!({}), ..self.kube.reached()? };
         let former = cache.load().ok().flatten().map(|session| session.issuer.registration.url);
-        let (session, name) = self.log_in(&server, &authority::page(&server)?, former.as_deref())?;
+        let (session, name) =
+            self.log_in(&server, self.registration(&authority::page(&server)?, former.as_deref())?)?;
         cache.lock()?.save(&session)?;
         Ok(if as_json { format!("{:#}\n", json!({"user": name})) } else { lines(&[format!("you are {name}")]) })
     }
 
-    /// Gets tokens from an issuer of the page. Returns them with the name that the server gives their user.
-    fn log_in(&self, server: &Context, page: &Value, former: Option<&str>) -> Result<(Session, String), ClientError> {
-        let registration = choose(page, self.issuer.as_deref(), former).map_err(ClientError::Refused)?;
+    fn registration(&self, page: &Value, former: Option<&str>) -> Result<Registration, ClientError> {
+        choose(page, self.issuer.as_deref(), former).map_err(ClientError::Refused)
+    }
+
+    /// Gets tokens from an issuer. Returns them with the name that the server gives their user.
+    fn log_in(&self, server: &Context, registration: Registration) -> Result<(Session, String), ClientError> {
         let issuer = Issuer::discover(registration).map_err(ClientError::Refused)?;
         let by_device = issuer.endpoints.device_authorization_endpoint.is_some() && self.port.is_none();
         let default = if by_device && !browser::is_available() { Method::Device } else { Method::Browser };

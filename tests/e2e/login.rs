@@ -39,6 +39,7 @@ const BEFORE: &[Step] = &[
         &[],
     ),
     fails("hanse login $SERVER --fingerprint $sum", &["offers no login"]),
+    works("curl -sk $SERVER/access/login | grep -v regions", &["issuers"]),
     works(
         r#"cp "$data/login.yaml" "$data/oidc.yaml"; await sh -c 'curl -sk $SERVER/access/login | grep clientID'"#,
         &[],
@@ -82,9 +83,10 @@ const AFTER: &[Step] = &[
         &["you are oidc:dave@example.com", "the current one is us\n1\n2\n2\n", r#""user": "oidc:carol@example.com""#],
     ),
     works(
-        r#"cp "$admin" own; export KUBECONFIG=own; hanse login $SERVER; cmp "$admin" own && hanse logout
+        r#"cp "$admin" own; export KUBECONFIG=own; hanse login $SERVER 2>&1 | tee refusal; grep -c 'Log in' refusal
+           cmp "$admin" own && hanse logout
            hanse login $SERVER --prefix me- && kubectl auth whoami && kubectl --context eu auth whoami"#,
-        &["has other credentials", "is not of `hanse login`", "contexts me-eu, me-us", "oidc:carol", "kcp-admin"],
+        &["has other credentials", "\n0\n", "is not of `hanse login`", "contexts me-eu, me-us", "oidc:carol", "kcp-admin"],
     ),
     works(
         r#"SSL_CERT_FILE=$ca hanse login $SERVER --kubeconfig new/system; hanse login $SERVER --certificate-authority "$ca" --kubeconfig new/file"#,

@@ -102,7 +102,11 @@ pub(super) fn region_list(services: &Services) -> Vec<Value> {
 pub(super) fn login(services: &Services, user: &User) -> Response {
     let of_federation = services.people.issuers().into_iter().filter_map(|issuer| issuer.login.clone());
     let issuers = services.authenticator.login_issuers(of_federation);
-    let page = json!({"issuers": issuers, "certificateAuthority": services.root_ca, "user": user.name});
+    let mut page = json!({"issuers": issuers, "certificateAuthority": services.root_ca, "user": user.name});
+    // The regions name the contexts, which `hanse` checks before the login. Without an issuer they stay private.
+    if !items(&page["issuers"]).is_empty() {
+        page["regions"] = region_list(services).into();
+    }
     json_page(page.to_string().into())
 }
 
