@@ -101,6 +101,11 @@ const PIPELINES: &[Step] = &[
          kubectl delete secret --all; kubectl get configmaps; :",
         &["delete the Secret deploy-token-", "deleted", "Unauthorized"],
     ),
+    works(
+        "for name in deploy typo; do hanse kubeconfig --service-account $name --role edti -w cd; done
+         kubectl -s $SERVER/clusters/root:cd get serviceaccounts -o jsonpath='<{.items[*].metadata.name}>'",
+        &["no ClusterRole edti", "no ClusterRole edti", "<default deploy>"],
+    ),
     fails("hanse kubeconfig --service-account deploy --kubeconfig ann", &["forbidden"]),
 ];
 

@@ -61,14 +61,7 @@ impl Account {
         let place = kube.get(&format!("/clusters/{path}/access/agents"))?;
         let (id, home) = (escaped(text(&place["cluster"])), text(&place["regions"][0][0]));
         let objects = format!("/clusters/{id}/api/v1/namespaces/{}", escaped(namespace));
-        if unless("NotFound", kube.get(&format!("{objects}/serviceaccounts/{}", escaped(name))))?.is_none() {
-            kube.post(&format!("{objects}/serviceaccounts"), &json!({"metadata": {"name": name}}))?;
-            say(&format!("created the service account {name} in the namespace {namespace} of {path}\n"));
-        }
-        if let Some(role) = &self.role {
-            let subject = format!("serviceaccount:{namespace}:{name}");
-            say(&Grant::new(kube, subject, role.clone(), format!(":{path}")).grant(false)?);
-        }
+        self.prepare(kube, &path, namespace, &objects)?;
         let token = if self.no_expiry { self.stored_token(kube, &objects)? } else { self.token(kube, &objects)? };
         let own = kube.reached()?.cluster;
         let mut context = Context {
@@ -84,6 +77,28 @@ impl Account {
         regions.sort_by_key(|region| region.name != home);
         let content = context.for_regions(&regions);
         Ok(if as_json { format!("{content:#}\n") } else { write::text(&content) })
+    }
+
+    /// Creates the account if it is missing, and grants the role. Deletes a new account again if the grant fails.
+    fn prepare(&self, kube: &Kube, path: &str, namespace: &str, objects: &str) -> Result<(), ClientError> {
+        let name = self.name();
+        let account = format!("{objects}/serviceaccounts/{}", escaped(name));
+        let create = || kube.post(&format!("{objects}/serviceaccounts"), &json!({"metadata": {"name": name}}));
+        let created = unless("NotFound", kube.get(&account))?.is_none().then(create).transpose()?;
+        let grant = |role: &String| {
+            Grant::new(kube, format!("serviceaccount:{namespace}:{name}"), role.clone(), format!(":{path}"))
+                .grant(false)
+        };
+        let granted = self.role.as_ref().map(grant).transpose();
+        if let Some(created) = created {
+            let options = json!({"preconditions": {"uid": created["metadata"]["uid"]}});
+            let is_undone = granted.is_err() && kube.delete_with(&account, &options).is_ok();
+            if !is_undone {
+                say(&format!("created the service account {name} in the namespace {namespace} of {path}\n"));
+            }
+        }
+        say(&granted?.unwrap_or_default());
+        Ok(())
     }
 
     fn name(&self) -> &str {
