@@ -39,7 +39,7 @@ pub(crate) async fn check(context: &Context<'_>, object: &Value, old: &Value) ->
     let path = context.path;
     let write = Action::new(path.verb.as_str(), &path.group, &path.resource, path.name.as_deref().unwrap_or_default());
     let decide = |rights: &Rights<'_>| match storage {
-        BINDINGS => escalation::check_claims(rights, &write, object, old),
+        BINDINGS => escalation::check_binding(rights, &write, object, old),
         CLUSTER_ROLE_BINDINGS => escalation::check_managing(rights, object, old, || is_workspace_marked(context)),
         _ => Ok(()),
     };

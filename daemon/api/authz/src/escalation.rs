@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use hanse_schema::cause::quote;
-use hanse_schema::export::{GROUP, SELECTING_CLAIMS};
+use hanse_schema::export::{GROUP, PLATFORM_ROLES, SELECTING_CLAIMS};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::items;
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::decision::Rights;
 use crate::defaults::everything;
-use crate::platform::{MANAGING, object_verbs};
+use crate::platform::{MANAGING, is_marked, object_verbs};
 use crate::role::{RoleBinding, RoleKind};
 use crate::rule::{Action, RBAC, Rule};
 use hanse_api_http::status::{ApiError, Subject};
@@ -84,14 +84,21 @@ pub fn check_managing(
 }
 
 /// Checks the write of an APIBinding by a user whom only the managing rules of `admin` allow it. Such a user can be the
-/// provider, too, and therefore accepts only claims within the own permissions.
+/// provider, too, and therefore accepts only claims within the own permissions. Nor does that user extend the default
+/// roles to a stored binding's objects: a new binding takes `bind` on the export, and an update does not.
 ///
 /// # Errors
-/// 403 naming the claim.
-pub fn check_claims(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
+/// 403 naming the claim or the annotation.
+pub fn check_binding(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     let create = Action { verb: "create", ..*write };
     if rights.grant_by_role(write) && (!old.is_null() || rights.grant_by_role(&create)) {
         return Ok(());
+    }
+    let forbidden = |why| ApiError::forbidden(Subject::new(GROUP, "apibindings", metadata::name(object)), why);
+    if !old.is_null() && is_marked(object) && !is_marked(old) {
+        return Err(forbidden(format!(
+            "{PLATFORM_ROLES} would let view, edit and admin cover its objects: a cluster-admin of the workspace can set it"
+        )));
     }
     // This annotation holds the `resourceSelector` lists, which narrow accepted claims.
     let is_as_narrow = metadata::annotation(object, SELECTING_CLAIMS) == metadata::annotation(old, SELECTING_CLAIMS);
@@ -110,7 +117,7 @@ pub fn check_claims(rights: &Rights<'_>, write: &Action<'_>, object: &Value, old
         claim.name(),
         quote(&rights.user.name)
     );
-    Err(ApiError::forbidden(Subject::new(GROUP, "apibindings", metadata::name(object)), why))
+    Err(forbidden(why))
 }
 
 /// A claim covers all namespaces and the status. A provider's writes of roles and of APIBindings pass no check of

@@ -243,7 +243,12 @@ async fn stored_grants_stay_as_they_are_until_somebody_who_holds_more_widens_the
     us.by("nina", &format!("POST {grants}"), &second).await.failure(403);
 
     us.by("bob", &patch, &widen).await.expect(200);
-    us.by("bob", &format!("PATCH {GLOBEX}{BINDINGS}/boats"), &widen).await.expect(200);
+    let boats = format!("PATCH {GLOBEX}{BINDINGS}/boats");
+    assert!(us.by("nina", &boats, &widen).await.failure(403).contains("would let view"));
+    us.by("bob", &boats, &widen).await.expect(200);
+    us.by("nina", &boats, &annotated(PLATFORM_ROLES, "false")).await.expect(200);
+    us.by("nina", &boats, &widen).await.failure(403);
+    us.by("bob", &boats, &widen).await.expect(200);
     us.put(&format!("{grants}/admin-nina"), &binding("nina", "admin")).await.expect(200);
     assert_eq!([who_may(us, reading).await, who_may(us, managing).await], ["ven", "n"]);
     for path in [format!("{GLOBEX}{BINDINGS}/boats"), format!("{grants}/admin-nina")] {
