@@ -166,7 +166,8 @@ fn the_unit_of_an_instance_differs_only_in_its_directories() -> Result<()> {
 #[test]
 #[ignore = "needs the programs of .ci/install"]
 fn every_needed_program_starts() -> Result<()> {
-    needs::all_programs()
+    needs::all_programs()?;
+    needs::keycloak().map(drop)
 }
 
 #[test]

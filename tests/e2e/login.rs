@@ -1,7 +1,12 @@
-//! `hanse login` against the stand-in issuer of `tests/go/issuer`, with curl as the browser.
+//! `hanse login` against the stand-in issuer of `tests/go/issuer`, with curl as the browser. The stand-in also gives
+//! the responses that a real issuer does not. [`keycloak`] has the real one.
+
+mod chromium;
+mod keycloak;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -99,6 +104,12 @@ const WITHOUT_EU: &[Step] = &[works(
     "hanse login --context eu; hanse ws :root:acme; expire; kubectl get configmap orders",
     &["using region us", "you are oidc:carol@example.com", "orders"],
 )];
+
+/// Keeps a program away from the machine's D-Bus, which Keycloak and Chromium would probe.
+fn without_dbus<'a>(command: &'a mut Command, directory: &Path) -> &'a mut Command {
+    let absent = format!("unix:path={}/no-bus", directory.display());
+    command.env("DBUS_SYSTEM_BUS_ADDRESS", &absent).env("DBUS_SESSION_BUS_ADDRESS", &absent)
+}
 
 /// Types the page's commands at a terminal, and agrees to the question.
 fn type_the_page(shell: &Shell) -> Result<()> {

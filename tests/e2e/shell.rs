@@ -33,6 +33,8 @@ pub(crate) struct Shell {
     server: String,
     /// Lines that are typed before each line.
     first: String,
+    /// For each line.
+    timeout_s: u32,
 }
 
 impl Shell {
@@ -49,7 +51,13 @@ impl Shell {
         fs::write(directory.path().join("anonymous"), without_token(&text))?;
         let members = federation.members()?;
         let api = &members.first().context("a federation has a daemon")?.api;
-        Ok(Self { directory, kubeconfig: display(&kubeconfig), server: format!("https://{api}"), first: String::new() })
+        Ok(Self {
+            directory,
+            kubeconfig: display(&kubeconfig),
+            server: format!("https://{api}"),
+            first: String::new(),
+            timeout_s: 30,
+        })
     }
 
     /// The same shell with variables and functions.
@@ -57,11 +65,16 @@ impl Shell {
         Self { first, ..self }
     }
 
-    /// The command that runs the line in bash, with a timeout of 30 seconds.
+    /// The same shell with another timeout than 30 seconds.
+    pub(crate) fn with_timeout_s(self, timeout_s: u32) -> Self {
+        Self { timeout_s, ..self }
+    }
+
+    /// The command that runs the line in bash, within the timeout.
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new("timeout");
         command
-            .args(["30", "bash", "-c", &format!("{}{line}", self.first)])
+            .args([&self.timeout_s.to_string(), "bash", "-c", &format!("{}{line}", self.first)])
             .current_dir(self.directory.path())
             .env("HOME", self.directory.path())
             .env("SERVER", &self.server)

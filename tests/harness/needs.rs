@@ -7,10 +7,12 @@ use anyhow::{Context, Result, ensure};
 
 /// Each program that a test may need: its name, arguments with which it only starts, and where to get it.
 const PROGRAMS: &[(&str, &[&str], &str)] = &[
+    ("chromedriver", &["--version"], "Debian's chromium and chromium-driver"),
     ("curl", &["--version"], "Debian's curl"),
     ("dpkg-shlibdeps", &["--version"], "Debian's dpkg-dev"),
     ("go", &["version"], "the version of Go that tests/go/go.mod names"),
     ("haproxy", &["-v"], "Debian's haproxy"),
+    ("java", &["-version"], "Debian's default-jre-headless"),
     ("jq", &["--version"], "Debian's jq"),
     ("kubectl", &["version", "--client"], "conda-forge's kubernetes-client"),
     ("node", &["--version"], "Node.js 20 or newer"),
@@ -59,6 +61,16 @@ pub fn cluster_programs(names: &[&str]) -> Result<PathBuf> {
         );
     }
     Ok(directory)
+}
+
+/// The script that starts Keycloak.
+///
+/// # Errors
+/// It has not been fetched.
+pub fn keycloak() -> Result<PathBuf> {
+    let path = cache()?.join("keycloak/bin/kc.sh");
+    ensure!(path.exists(), "this test needs {}: run tests/fetch-keycloak", path.display());
+    Ok(path)
 }
 
 /// A folder of the files that other projects publish.
