@@ -1,6 +1,6 @@
 //! Sets the annotation of [`hanse_api_authz::platform`] on new objects, and checks the writes that concern it.
 
-use hanse_schema::export::{BINDINGS, PLATFORM_ROLES};
+use hanse_schema::export::{BINDINGS, EXPORT_ROLES, PLATFORM_ROLES};
 use hanse_schema::metadata;
 use serde_json::Value;
 
@@ -17,13 +17,26 @@ use hanse_api_publication::excerpt::CLUSTER_ROLE_BINDINGS;
 /// Annotates a new APIBinding, and a new ClusterRoleBinding of `admin` in an annotated workspace. An update that lacks
 /// the annotation keeps the stored one, because manifests do not have it.
 pub fn mark(context: &Context<'_>, Operation { object, old, .. }: &mut Operation) {
-    let Some(storage) = concerned(context).filter(|_| metadata::annotation(object, PLATFORM_ROLES).is_none()) else {
+    let storage = concerned(context);
+    if storage == Some(BINDINGS) {
+        keep_declaration(object, old);
+    }
+    let Some(storage) = storage.filter(|_| metadata::annotation(object, PLATFORM_ROLES).is_none()) else {
         return;
     };
     let is_due = || storage == BINDINGS || platform::binds_admin(object) && is_workspace_marked(context);
     let value = if old.is_null() { is_due().then_some("true") } else { metadata::annotation(old, PLATFORM_ROLES) };
     if let Some(value) = value {
         set_annotation(object, PLATFORM_ROLES, value);
+    }
+}
+
+/// Undoes a writer's change of the roles that the export has declared. A deleted export would not overwrite it.
+fn keep_declaration(binding: &mut Value, old: &Value) {
+    if let Some(declaration) = metadata::annotation(old, EXPORT_ROLES) {
+        set_annotation(binding, EXPORT_ROLES, declaration);
+    } else if let Some(annotations) = binding.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        annotations.shift_remove(EXPORT_ROLES);
     }
 }
 

@@ -103,6 +103,13 @@ async fn the_roles_cover_a_bound_resource_as_its_export_says_and_while_it_is_bou
     waiting["status"] = json!({"boundResources": [{"group": "land.example.com", "resource": "carts"}]});
     us.by("bob", &format!("POST {GLOBEX}{BINDINGS}"), &waiting).await.expect(201);
     assert_eq!(who_may(us, "get carts land.example.com").await, "");
+    // The declaration outlives its export.
+    all[0].delete(&export).await.expect(200);
+    rest(&all).await;
+    for change in [forged, annotated(DECLARATION, Value::Null)] {
+        us.by("nina", &format!("PATCH {GLOBEX}{BINDINGS}/boats"), &change).await.expect(200);
+        assert_eq!(who_may(us, "get boats sea.example.com").await, "en", "{change}");
+    }
     us.delete(&format!("{GLOBEX}{BINDINGS}/boats")).await.expect(200);
     rest(&all).await;
     assert_eq!(who_may(us, "get boats sea.example.com").await, "");
