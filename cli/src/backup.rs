@@ -33,7 +33,7 @@ pub(crate) enum BackupCommand {
         /// The file to write; it must not be there yet
         #[arg(long, value_name = "FILE")]
         to: PathBuf,
-        /// The region: a daemon of it is looked for in the data directory. Needed where daemons of several regions answer there
+        /// The region [default: the only one in the data directory, or that of the context]
         #[arg(long)]
         region: Option<String>,
     },
@@ -50,8 +50,7 @@ pub(crate) enum BackupCommand {
         /// With the workspaces below it that are at home in the same region, as far as no other region lies between
         #[arg(long)]
         recursive: bool,
-        /// The region that the workspace is at home in: a daemon of it is looked for in the data directory. The tree tells it when it
-        /// is left out
+        /// The region that the workspace is at home in [default: as the tree says]
         #[arg(long)]
         region: Option<String>,
     },

@@ -31,8 +31,7 @@ pub(crate) enum RestoreCommand {
         /// Path of the new workspace
         #[arg(long, value_name = "PATH")]
         to: String,
-        /// The region that it is to live in: a daemon of it is looked for in the data directory. Needed where daemons of several
-        /// regions answer there
+        /// The region that it is to live in [default: the only one in the data directory, or that of the context]
         #[arg(long)]
         region: Option<String>,
         /// Make a copy even if the original is gone
@@ -42,7 +41,7 @@ pub(crate) enum RestoreCommand {
     /// Let another region restore deleted or lost workspaces under their own ids
     ///
     /// Type it in the region that holds the ids. `hanse restore workspace` names both, and does this by itself if a daemon
-    /// of that region answers in the data directory.
+    /// of that region answers.
     #[command(after_help = "Examples:\n  hanse restore release 1ok09nmtzmkru06x --to us")]
     Release {
         /// The ids of the workspaces
