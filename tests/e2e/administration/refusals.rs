@@ -16,9 +16,19 @@ use crate::{WORKSPACES, eventually, workspace};
 /// Lines of the token file. Only `olga` is an administrator.
 pub(super) const TOKENS: &str =
     "alice-secret,alice,1\ntina-secret,tina,2\nrita-secret,rita,3\nolga-secret,olga,4,system:kcp:admin\n";
-const READS: [&str; 6] = ["version", "status", "tree", "explain", "members", "backup"];
-const CHANGES: [&str; 8] =
-    ["promote", "demote", "remove", "transfer", "send-parcel", "drop-parcel", "restore", "release"];
+const READS: [&str; 7] = ["version", "status", "tree", "explain", "members", "backup", "people"];
+const CHANGES: [&str; 10] = [
+    "promote",
+    "demote",
+    "remove",
+    "transfer",
+    "send-parcel",
+    "drop-parcel",
+    "restore",
+    "release",
+    "add-person",
+    "remove-person",
+];
 const AS_ADMINISTRATOR: &[(&str, &str)] = &[("impersonate-user", "olga"), ("impersonate-group", "system:kcp:admin")];
 const REQUESTS: &str = "/clusters/root/apis/certificates.k8s.io/v1/certificatesigningrequests";
 
