@@ -2,7 +2,7 @@
 //!
 //! A removal is a record that names the object's uid. Each region publishes its records, and takes over those of all
 //! others. So a removal travels through any region, and outlives the region where it began. The home of `root` then
-//! deletes the object. The record stays for [`KEPT`], so that a restore of that home revives nobody.
+//! deletes the object. The record stays for `KEPT`, so that a restore of that home revives nobody.
 //!
 //! A compromised region can therefore remove any user, but add none.
 
