@@ -14,7 +14,6 @@ mod issuer;
 pub(crate) mod plugin;
 mod tokens;
 
-use std::io::Write;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -26,7 +25,7 @@ use crate::client::ClientError;
 use crate::kube::Kube;
 use crate::kubeconfig::Context;
 use crate::kubeconfig::regions::{Region, note, plain_host};
-use crate::output::{lines, one_line};
+use crate::output::{lines, say};
 use cache::{Cache, Session};
 use issuer::{Issuer, Registration};
 
@@ -229,11 +228,6 @@ fn choose(page: &Value, wanted: Option<&str>, former: Option<&str>) -> Result<Re
     };
     let urls: Vec<&str> = all.iter().map(|issuer| &*issuer.url).collect();
     chosen.cloned().ok_or_else(|| format!("give --issuer with one of these: {}", urls.join(", ")))
-}
-
-/// Writes one line to standard error. It may hold text of the server or the issuer.
-fn say(line: &str) {
-    drop(writeln!(std::io::stderr(), "{}", one_line(line)));
 }
 
 #[cfg(test)]

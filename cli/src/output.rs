@@ -82,6 +82,11 @@ fn escaped(text: &str, stays: fn(char) -> bool, escape: fn(char) -> String) -> C
     text.chars().map(|character| if stays(character) { character.to_string() } else { escape(character) }).collect()
 }
 
+/// Writes one line to standard error. It may hold text of a server or an issuer.
+pub(crate) fn say(line: &str) {
+    drop(write(&mut io::stderr(), &format!("{}\n", one_line(line))));
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

@@ -8,7 +8,7 @@ use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
 use crate::client::{Client, ClientError};
-use crate::output::{self, one_line};
+use crate::output::{self, say};
 use crate::table::age;
 
 /// Creates an object at the home of `root`. `entry` is `user` or `issuer`.
@@ -73,8 +73,4 @@ fn unix_ms(time: &Value) -> Option<u64> {
 
 fn age_of(object: &Value, now_ms: u64) -> String {
     unix_ms(&object["metadata"]["creationTimestamp"]).map(|ms| age(now_ms.saturating_sub(ms))).unwrap_or_default()
-}
-
-fn say(line: &str) {
-    drop(output::write(&mut std::io::stderr(), &format!("{}\n", one_line(line))));
 }
