@@ -23,6 +23,7 @@ use crate::status::{DiskCondition, Role};
 use crate::testing::disk::{Crash, FaultDisk};
 use crate::testing::machine::{ListMachine, Seen};
 use crate::testing::net::Hub;
+use crate::testing::wait::{WAIT_MAX, failure_of};
 
 const ALL: [DaemonId; 3] = [DaemonId(1), DaemonId(2), DaemonId(3)];
 
@@ -119,10 +120,11 @@ impl Trio {
 
     /// Proposes until the command is applied. Retries only errors that guarantee that it was not.
     async fn propose(&self, daemon: DaemonId, command: &Bytes) -> Proposed {
+        let begun = std::time::Instant::now();
         loop {
             match self.group(daemon).propose(command.clone()).await {
                 Ok(proposed) => return proposed,
-                Err(error) => assert!(error.is_refused(), "{error}"),
+                Err(error) => assert!(error.is_refused() && begun.elapsed() < WAIT_MAX, "{error}"),
             }
         }
     }
@@ -357,9 +359,8 @@ async fn a_follower_whose_disk_went_back_in_time_stops_and_the_leader_goes_on() 
     group.shutdown().await;
     let newest = trio.disks.insert(follower, old).unwrap();
     trio.run(follower).await;
-    let mut failure = trio.group(follower).failure();
-    let failure = failure.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-    assert!(failure.to_string().contains("its disk was put back to an older state"), "{failure}");
+    let failure = failure_of(trio.group(follower)).await;
+    assert!(failure.contains("its disk was put back to an older state"), "{failure}");
     trio.propose(leader, &command(4)).await;
     assert_eq!(trio.group(leader).status().role, Role::Leader);
     // With the disk that it had it is as welcome as ever.
@@ -377,8 +378,17 @@ async fn who_holds_a_committed_entry_that_its_group_has_lost_says_so_and_does_no
     let [one, two, three] = ALL;
     trio.propose(one, &command(1)).await;
     trio.kill(three).await;
-    let old = trio.disks[&two].copy();
-    let lost = trio.propose(one, &command(2)).await.index;
+    // The copy must know the term of the lost entry. Otherwise its majority can elect a leader for that term again, and
+    // write another entry with the same index and term, which no replica can tell from the lost one.
+    let (old, lost) = loop {
+        let before = trio.propose(one, &Bytes::from_static(b"probe")).await.index;
+        let old = trio.disks[&two].copy();
+        let lost = trio.propose(one, &Bytes::from_static(b"probe")).await.index;
+        // A new leader would have written an entry in between.
+        if lost.0 == before.0 + 1 {
+            break (old, lost);
+        }
+    };
     for daemon in [one, two] {
         until("the commit", || trio.group(daemon).status().committed >= Some(lost)).await;
         let (group, _) = trio.running.remove(&daemon).unwrap();
@@ -392,9 +402,8 @@ async fn who_holds_a_committed_entry_that_its_group_has_lost_says_so_and_does_no
     }
     trio.propose(two, &command(3)).await;
     trio.run(one).await;
-    let mut failure = trio.group(one).failure();
-    let failure = failure.wait_for(Option::is_some).await.unwrap().clone().unwrap();
-    assert!(failure.to_string().contains(&format!("goes on without entry {lost}")), "{failure}");
+    let failure = failure_of(trio.group(one)).await;
+    assert!(failure.contains(&format!("goes on without entry {lost}")), "{failure}");
     assert_eq!(trio.read(two).await, [1, 3].map(command));
     trio.stop().await;
 }
