@@ -25,6 +25,10 @@ pub const KCP_ADMIN: &str = "system:kcp:admin";
 pub const AUTHENTICATED: &str = "system:authenticated";
 /// Key of `extra`: the logical clusters in which the user's identity is valid. Elsewhere the user is anonymous.
 pub const SCOPES: &str = "authentication.kcp.io/scopes";
+/// Key of `extra`: the logical cluster that has authenticated the user.
+pub const ORIGIN: &str = "authentication.kcp.io/cluster-name";
+/// The prefix of service accounts' user names.
+pub const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 /// Key of `extra`: the logical cluster that has approved the user's certificate, and which the user may therefore enter.
 pub const CERTIFIED_BY: &str = "authentication.hanse.dev/certified-by";
 
@@ -58,7 +62,9 @@ impl User {
 
     /// Whether the user may do everything in all logical clusters.
     pub fn is_administrator(&self) -> bool {
-        (self.is_in(MASTERS) || self.is_in(KCP_ADMIN)) && !self.extra.contains_key(SCOPES)
+        // The groups of a service account count only in its own logical cluster.
+        let is_account_of_one = || self.name.starts_with(ACCOUNT_PREFIX) && self.extra.contains_key(ORIGIN);
+        self.is_master() || self.is_in(KCP_ADMIN) && !self.extra.contains_key(SCOPES) && !is_account_of_one()
     }
 
     /// The values of a key of `extra`.

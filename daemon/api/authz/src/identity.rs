@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use hanse_api_authn::user::{AUTHENTICATED, SCOPES, User};
+use hanse_api_authn::user::{ACCOUNT_PREFIX, AUTHENTICATED, ORIGIN, SCOPES, User};
 use hanse_api_http::lifecycle::{STAGES, Stage};
 
 /// Key of `extra`: further users, as JSON, whose rights the user has.
@@ -13,10 +13,10 @@ pub(crate) const WARRANT: &str = "authorization.kcp.io/warrant";
 /// Key of `extra`: the scopes of all warrants. Stops an impersonator in one logical cluster from writing warrants for
 /// others.
 const WARRANT_SCOPES: &str = "authentication.hanse.dev/warrant-scopes";
-/// Key of `extra`: the logical cluster that has authenticated the user.
-pub const ORIGIN: &str = "authentication.kcp.io/cluster-name";
-/// The prefix of service accounts' user names.
-pub const ACCOUNT_PREFIX: &str = "system:serviceaccount:";
+/// The group of a user without valid credentials.
+pub(crate) const UNAUTHENTICATED: &str = "system:unauthenticated";
+/// Maximum number of logical clusters of a scope that give the group `system:cluster:<id>`.
+const SCOPE_GROUPS_MAX: usize = 64;
 /// Maximum number of warrants read for one user, nested ones included. Further ones grant nothing.
 const WARRANTS_MAX: usize = 64;
 
@@ -43,7 +43,7 @@ impl<'a> Identity<'a> {
         let mut warrants = user.extra(WARRANT).to_vec();
         for _ in 0..WARRANTS_MAX {
             let Some(warrant) = warrants.pop() else { break };
-            let Ok(warrant) = serde_json::from_str::<Value>(&warrant) else { continue };
+            let Some(warrant) = serde_json::from_str(&warrant).ok().filter(is_well_formed) else { continue };
             let other = User::from_json(&warrant, "user");
             if other.name.starts_with(ACCOUNT_PREFIX) && other.extra(ORIGIN).is_empty() {
                 continue;
@@ -57,24 +57,24 @@ impl<'a> Identity<'a> {
     }
 
     fn alone(user: &'a User, cluster: &str) -> Self {
-        let (scopes, origin) = (user.extra(SCOPES), user.extra(ORIGIN).first());
+        let (scopes, origins) = (user.extra(SCOPES), user.extra(ORIGIN));
         let is_account = user.name.starts_with(ACCOUNT_PREFIX);
-        let is_foreign = is_account && origin.is_some_and(|origin| origin != cluster);
+        let is_foreign = is_account && !origins.is_empty() && !origins.iter().any(|origin| origin == cluster);
         let mut identity = Self { is_account, is_in_scope: admits(scopes, cluster) && !is_foreign, ..Self::default() };
         if identity.is_in_scope {
             identity.names.push(user.name.as_str().into());
             identity.groups.extend(user.groups.iter().map(|group| Cow::from(group.as_str())));
         } else {
             identity.names.push("system:anonymous".into());
-            identity.groups.extend(user.is_in(AUTHENTICATED).then_some(AUTHENTICATED.into()));
+            identity.groups.push(if user.is_in(AUTHENTICATED) { AUTHENTICATED } else { UNAUTHENTICATED }.into());
         }
-        if is_account && admits(scopes, cluster) {
+        if is_account && origins.len() == 1 && admits(scopes, cluster) {
             identity.names.push(global_name(user, cluster).into());
         }
         // An impersonator can claim any origin, but only the scope of the impersonator's own logical cluster.
-        identity.groups.extend(
-            origin.filter(|origin| admits(scopes, origin)).map(|origin| format!("system:cluster:{origin}").into()),
-        );
+        let scoped = scopes.first().filter(|_| !identity.is_in_scope).into_iter().flat_map(|first| clusters_of(first));
+        let homes = origins.first().map(String::as_str).into_iter().chain(scoped.take(SCOPE_GROUPS_MAX));
+        identity.groups.extend(homes.filter(|id| admits(scopes, id)).map(|id| format!("system:cluster:{id}").into()));
         identity
     }
 
@@ -109,5 +109,17 @@ pub fn lifecycle_of(user: &User) -> Option<(&'static Stage, &str)> {
 
 /// Whether every scope value lists the logical cluster among its comma-separated alternatives.
 fn admits(scopes: &[String], cluster: &str) -> bool {
-    scopes.iter().all(|value| value.split(',').any(|scope| scope.strip_prefix("cluster:") == Some(cluster)))
+    scopes.iter().all(|value| clusters_of(value).any(|id| id == cluster))
+}
+
+/// The logical clusters that one scope value lists.
+pub(crate) fn clusters_of(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').filter_map(|scope| scope.strip_prefix("cluster:"))
+}
+
+/// Whether kcp can decode a warrant. A scope that is no list must void the warrant, and not leave it without a scope.
+fn is_well_formed(warrant: &Value) -> bool {
+    let is_list = |list: &Value| list.is_null() || list.as_array().is_some_and(|all| all.iter().all(Value::is_string));
+    let extra = &warrant["extra"];
+    is_list(&warrant["groups"]) && (extra.is_null() || extra.as_object().is_some_and(|all| all.values().all(is_list)))
 }

@@ -4,14 +4,12 @@ use http::HeaderMap;
 
 use crate::decision::Rights;
 use crate::defaults::GLOBAL_GROUPS;
-use crate::identity::{ACCOUNT_PREFIX, confine};
+use crate::identity::{UNAUTHENTICATED, confine};
 use crate::rule::Action;
-use hanse_api_authn::user::{AUTHENTICATED, MASTERS, User};
+use hanse_api_authn::user::{ACCOUNT_PREFIX, AUTHENTICATED, MASTERS, User};
 use hanse_api_http::headers::IMPERSONATE;
 use hanse_api_http::query::{Plus, percent_decode};
 use hanse_api_http::status::{ApiError, Subject};
-
-const UNAUTHENTICATED: &str = "system:unauthenticated";
 
 /// Parses the user that the impersonation headers request, without adding implied groups.
 ///

@@ -23,10 +23,10 @@ use serde_json::Value;
 use tokio::task::coop::consume_budget;
 
 use crate::defaults::GLOBAL_GROUPS;
-use crate::identity::{Identity, ORIGIN, WARRANT, lifecycle_of};
+use crate::identity::{Identity, WARRANT, clusters_of, lifecycle_of};
 use crate::policies::RbacCache;
 use crate::role::RoleBinding;
-use hanse_api_authn::user::{SCOPES, User};
+use hanse_api_authn::user::{ORIGIN, SCOPES, User};
 use hanse_api_http::federation::locate::root;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, scope};
@@ -68,8 +68,7 @@ impl RbacCache {
 
 /// The logical clusters in which the user has another identity than elsewhere, and `root` with its default bindings.
 fn special(user: &User) -> impl Iterator<Item = ClusterId> {
-    let scopes = user.extra(SCOPES).iter().flat_map(|value| value.split(','));
-    let names = scopes.filter_map(|scope| scope.strip_prefix("cluster:"));
+    let names = user.extra(SCOPES).iter().flat_map(|value| clusters_of(value));
     let names = names.chain(user.extra(ORIGIN).iter().map(String::as_str));
     names.filter_map(|name| ClusterId::new(name).ok()).chain([root()])
 }
@@ -199,8 +198,9 @@ mod tests {
     use hanse_store::txn::Operation;
 
     use super::{ELSEWHERE, SubjectIndex, may_have_rights_anywhere, special};
-    use crate::identity::{Identity, ORIGIN, confine};
+    use crate::identity::{Identity, confine};
     use crate::rig_test::{apply, binding, group, id, put, user};
+    use hanse_api_authn::user::ORIGIN;
     use hanse_api_authn::user::{MASTERS, User};
     use hanse_api_publication::copy;
     use hanse_api_publication::excerpt::CLUSTER_ROLE_BINDINGS;

@@ -8,9 +8,10 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde_json::Value;
 
-use crate::identity::{ORIGIN, confine};
+use crate::identity::confine;
 use crate::policies::{Freshness, RbacCache};
 use hanse_api_authn::oidc::JwtAuthenticator;
+use hanse_api_authn::user::ORIGIN;
 use hanse_api_authn::user::{AUTHENTICATED, User};
 use hanse_api_egress::{Caller, Egress};
 use hanse_api_http::cache::Cache;

@@ -10,10 +10,10 @@ use hanse_store::workspace::PHASE_LABEL;
 use serde_json::Value;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
-use hanse_api_authn::user::User;
+use hanse_api_authn::user::{ACCOUNT_PREFIX, User};
 use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::defaults::GLOBAL_GROUPS;
-use hanse_api_authz::identity::{ACCOUNT_PREFIX, confine, global_name};
+use hanse_api_authz::identity::{confine, global_name};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::rule::{Action, Rule, TENANCY};

@@ -14,9 +14,10 @@ use serde_json::json;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::inactive::{self, MOUNT_PAGE};
+use hanse_api_authn::user::{ACCOUNT_PREFIX, ORIGIN};
 use hanse_api_authn::user::{SCOPES, User};
 use hanse_api_authz::decision::{NO_ENTRY, Rights};
-use hanse_api_authz::identity::{ACCOUNT_PREFIX, ORIGIN, global_name};
+use hanse_api_authz::identity::global_name;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
 use hanse_api_http::body::{Body, BodyError, Response};

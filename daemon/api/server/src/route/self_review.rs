@@ -3,7 +3,7 @@
 //! The daemon answers such a SelfSubjectReview outside any logical cluster. So the response is the same for a closed
 //! workspace, a closed mount and a path that does not exist.
 
-use hanse_api_authz::identity::{ACCOUNT_PREFIX, ORIGIN};
+use hanse_api_authn::user::{ACCOUNT_PREFIX, ORIGIN};
 use hanse_api_authz::impersonation;
 use hanse_api_http::federation::ClientCredentials;
 use hanse_api_http::request::{Request, Target};

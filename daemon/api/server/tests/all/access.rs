@@ -297,11 +297,23 @@ async fn scopes_and_warrants_decide_who_a_user_is() {
         (account, json!({origin: ["friend"], SCOPES: ["cluster:other"]}), false),
         ("bob", json!({origin: ["ally"], SCOPES: ["cluster:ally"]}), true),
         ("bob", json!({origin: ["ally"], SCOPES: ["cluster:other"]}), false),
+        ("bob", json!({SCOPES: ["cluster:ally"]}), true),
+        ("bob", json!({SCOPES: ["cluster:other,cluster:ally"]}), true),
+        ("bob", json!({SCOPES: ["cluster:other,cluster:ally", "cluster:other"]}), false),
+        ("bob", warrant("ed", json!({SCOPES: ["cluster:ally"]})), true),
+        ("bob", warrant("alice", json!({SCOPES: "cluster:other"})), false),
+        (account, json!({origin: ["other", id]}), true),
+        (account, json!({origin: ["friend", "other"]}), false),
     ];
     let secrets = json!({"verb": "get", "resource": "secrets"});
     for (user, extra, expected) in table {
         let spec = json!({"user": user, "extra": extra, "resourceAttributes": secrets});
         assert_eq!(allowed(eu, ACME, &spec).await, expected, "{spec}");
+    }
+    for (home, expected) in [(id.as_str(), true), ("other", false)] {
+        let (user, extra) = ("system:serviceaccount:default:admin", json!({origin: [home]}));
+        let spec = json!({"user": user, "groups": ["system:kcp:admin"], "extra": extra, "resourceAttributes": secrets});
+        assert_eq!(allowed(eu, ACME, &spec).await, expected, "an account has its groups at home only: {spec}");
     }
     eu.grant(ACME, "locked", "edit").await;
     let spec = json!({"user": "locked", "resourceAttributes": secrets});
