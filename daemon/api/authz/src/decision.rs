@@ -100,7 +100,8 @@ impl<'a> Rights<'a> {
         lifecycle_of(self.user).is_some_and(|(stage, name)| self.who.is_in_scope && awaits(description, stage, name))
     }
 
-    fn has_required_groups(&self) -> bool {
+    /// Whether the user is in the groups that the logical cluster requires, or is exempt.
+    pub fn has_required_groups(&self) -> bool {
         let Some(required) = metadata::annotation(self.policy.description(), REQUIRED_GROUPS) else { return true };
         self.who.is_account
             || GLOBAL_GROUPS.iter().any(|group| self.who.is_in(group))
@@ -111,7 +112,7 @@ impl<'a> Rights<'a> {
     /// workspace.
     pub fn grant(&self, action: &Action<'_>) -> bool {
         self.user.is_administrator()
-            || self.is_below_maximum(action) && (self.granted_by(action).is_some() || self.is_controller())
+            || self.is_below_maximum(action) && (self.is_bound_to(action) || self.is_controller())
     }
 
     /// Like [`Rights::grant`] for an action on an APIBinding, but without the managing rules of `admin`.
@@ -127,9 +128,9 @@ impl<'a> Rights<'a> {
             || self.who.is_in(KCP_ADMIN)
     }
 
-    /// The first of the user's bindings that grants the action.
-    pub fn granted_by<'b>(&'b self, action: &Action<'b>) -> Option<&'b RoleBinding> {
-        self.policy.bindings_of(&self.who, action.namespace).find(|binding| grants(self.policy, binding, action))
+    /// Whether one of the user's bindings grants the action.
+    fn is_bound_to(&self, action: &Action<'_>) -> bool {
+        self.policy.bindings_of(&self.who, action.namespace).any(|binding| grants(self.policy, binding, action))
     }
 
     /// Whether a ClusterRoleBinding gives the user the role of this name.

@@ -1,9 +1,7 @@
 //! Roles and bindings, reduced to the fields that authorization needs.
 
-use std::fmt;
 use std::sync::Arc;
 
-use hanse_schema::cause::quote;
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
 use serde_json::Value;
@@ -108,16 +106,5 @@ impl RoleBinding {
     /// Kind and name of each subject.
     pub fn subjects(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.users.iter().map(|name| ("User", &**name)).chain(self.groups.iter().map(|name| ("Group", &**name)))
-    }
-}
-
-impl fmt::Display for RoleBinding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &*self.namespace {
-            "" => write!(f, "ClusterRoleBinding {}", quote(&self.name))?,
-            namespace => write!(f, "RoleBinding {}", quote(&format!("{}/{namespace}", self.name)))?,
-        }
-        let kind = if self.role_kind == RoleKind::Role { "Role" } else { "ClusterRole" };
-        write!(f, " of {kind} {}", quote(&self.role))
     }
 }

@@ -17,7 +17,7 @@ use crate::call::Call;
 use crate::response_format::ResponseFormat;
 use crate::token_review;
 use hanse_api_authn::user::User;
-use hanse_api_authz::decision::Rights;
+use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::policies::Freshness;
 use hanse_api_authz::policy::Policy;
 use hanse_api_authz::rule::{Action, Rule};
@@ -89,17 +89,26 @@ async fn access(call: &Call<'_>, user: &User, spec: &Value) -> Result<Value, Api
     let is_public = action.path.is_some_and(|path| ["/healthz", "/livez", "/readyz", "/version"].contains(&path));
     let policy = policy(call).await?;
     let rights = Rights::of(user, &policy);
-    if !(is_public || if is_deep { rights.grant(&action) } else { rights.allow(&action) }) {
-        return Ok(json!({"allowed": false}));
+    // kcp allows these before its chain of authorizers, which gives the reasons.
+    if is_public || user.is_master() {
+        return Ok(json!({"allowed": true}));
     }
-    if let Some(crd) = call.services.crds.key(&call.home.read_local(), &policy.cluster, (action.group, action.resource))
-        && let Err(failure) = maximum::check(call.services, &crd, user, policy.cluster.as_str(), &action).await
+    let mut is_allowed = if is_deep { rights.grant(&action) } else { rights.allow(&action) };
+    if is_allowed
+        && let Some(crd) =
+            call.services.crds.key(&call.home.read_local(), &policy.cluster, (action.group, action.resource))
     {
-        return Ok(json!({"allowed": false, "reason": failure.message()}));
+        is_allowed = match maximum::check(call.services, &crd, user, policy.cluster.as_str(), &action).await {
+            Err(failure) if failure.code() != 403 => {
+                return Ok(json!({"allowed": false, "reason": DENIED, "evaluationError": failure.message()}));
+            }
+            checked => checked.is_ok(),
+        };
     }
-    Ok(match rights.granted_by(&action).filter(|_| !user.is_master()) {
-        Some(binding) => json!({"allowed": true, "reason": format!("RBAC: allowed by {binding}")}),
-        None => json!({"allowed": true}),
+    Ok(match is_allowed {
+        true => json!({"allowed": true, "reason": "access granted"}),
+        false if is_deep || rights.has_required_groups() => json!({"allowed": false, "reason": DENIED}),
+        false => json!({"allowed": false, "denied": true, "reason": DENIED}),
     })
 }
 

@@ -325,6 +325,22 @@ async fn scopes_and_warrants_decide_who_a_user_is() {
 }
 
 #[tokio::test]
+async fn a_review_has_the_reasons_of_kcp() {
+    let all = tenants().await;
+    let eu = &all[0];
+    let status = async |user: &str, group: &str| {
+        let action = json!({"verb": "get", "resource": "secrets"});
+        let review = json!({"spec": {"user": user, "groups": [group], "resourceAttributes": action}});
+        eu.post(&format!("{ACME}{REVIEWS}"), &review).await.expect(201)["status"].take()
+    };
+    assert_eq!(status("alice", "dev").await, json!({"allowed": true, "reason": "access granted"}));
+    assert_eq!(status("bob", "dev").await, json!({"allowed": false, "reason": "access denied"}));
+    assert_eq!(status("bob", "system:masters").await, json!({"allowed": true}));
+    eu.annotate(ACME, "authorization.kcp.io/required-groups", Some("staff")).await;
+    assert_eq!(status("alice", "dev").await, json!({"allowed": false, "denied": true, "reason": "access denied"}));
+}
+
+#[tokio::test]
 async fn a_service_account_owns_the_workspace_that_it_makes_until_it_is_deleted() {
     let all = tenants().await;
     let token = all[0].account_token(ACME).await;
