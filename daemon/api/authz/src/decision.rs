@@ -148,7 +148,8 @@ impl<'a> Rights<'a> {
     pub fn rules<'b>(&'b self, namespace: &'b str) -> impl Iterator<Item = &'b Rule> {
         let mut seen = BTreeSet::new();
         let bindings = self.policy.bindings_of(&self.who, namespace);
-        let once = bindings.filter(move |binding| seen.insert((binding.role_kind as u8, &binding.role)));
+        let once =
+            bindings.filter(move |binding| seen.insert((binding.role_kind as u8, binding.is_shared, &binding.role)));
         once.filter_map(|binding| self.policy.rules(binding)).flatten()
     }
 

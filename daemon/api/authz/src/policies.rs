@@ -1,7 +1,7 @@
 //! Loads and caches the policy of a logical cluster. The source is the local replica, the home in another region, or
 //! the local copy of that home's publications.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use hanse_base::clock::Clock;
@@ -12,7 +12,8 @@ use hanse_store::state::State;
 use crate::cache::SizedCache;
 use crate::decision::Rights;
 use crate::local::{LocalPolicy, Source};
-use crate::policy::Policy;
+use crate::policy::{Policy, SHARED};
+use crate::rule::RBAC;
 use crate::subjects::SubjectIndex;
 use hanse_api_authn::user::User;
 use hanse_api_http::federation::Federation;
@@ -191,6 +192,25 @@ impl RbacCache {
     /// Returns the policy according to a state of the local group: from the logical cluster's own objects, or from
     /// their copies, however old.
     pub fn held(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
+        self.with_shared(state, self.own(state, cluster))
+    }
+
+    /// The policy of this region's `system:admin`, if that has roles or bindings.
+    pub(crate) fn shared(&self, state: &State) -> Option<Arc<Policy>> {
+        static ID: LazyLock<Option<ClusterId>> = LazyLock::new(|| ClusterId::new(SHARED).ok());
+        let has_rbac = |id: &&ClusterId| state.cluster_resources(id).any(|resource| resource.ends_with(RBAC));
+        ID.as_ref().filter(has_rbac).map(|id| self.own(state, id))
+    }
+
+    fn with_shared(&self, state: &State, policy: Arc<Policy>) -> Arc<Policy> {
+        match self.shared(state).filter(|shared| shared.cluster != policy.cluster) {
+            Some(shared) => Arc::new(policy.with_shared(shared)),
+            None => policy,
+        }
+    }
+
+    /// Like [`RbacCache::held`], without the roles and bindings of `system:admin`.
+    fn own(&self, state: &State, cluster: &ClusterId) -> Arc<Policy> {
         let source = Source::of(state, cluster);
         let before = self.held.get(cluster).filter(|held| held.source == source);
         if let Some(held) = before.as_ref().filter(|held| held.holds_in(state)) {
@@ -225,7 +245,9 @@ impl RbacCache {
                 continue;
             }
             let mut policy = match before {
-                Some((.., policy)) if known == Some(page.revision) => return Ok(policy),
+                Some((.., policy)) if known == Some(page.revision) => {
+                    return Ok(self.with_shared(&home.read_local(), policy));
+                }
                 Some((.., policy)) if page.partial => Policy::clone(&policy),
                 _ => Policy::new(cluster.clone()),
             };
@@ -234,7 +256,7 @@ impl RbacCache {
             }
             let policy = Arc::new(policy);
             self.fetched.put(cluster, (group, page.revision, Arc::clone(&policy)), policy.bytes());
-            return Ok(policy);
+            return Ok(self.with_shared(&home.read_local(), policy));
         }
         Err(PublicationError::Unavailable("the workspace is between two regions".to_owned()))
     }

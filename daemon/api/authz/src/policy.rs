@@ -24,6 +24,8 @@ use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";
 /// The storage resource name of RoleBindings.
 pub(crate) const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
+/// The logical cluster whose roles and bindings count in all others of its region.
+pub(crate) const SHARED: &str = "system:admin";
 /// The memory of the first nodes of the maps of one [`Rbac`].
 const RBAC_BYTES: usize = 2_048;
 
@@ -144,13 +146,25 @@ pub struct Policy {
     others: ByName<ByName<Arc<Value>>>,
     /// The estimated memory of all objects.
     bytes: usize,
+    /// The policy of [`SHARED`], if that has roles or bindings.
+    shared: Option<Arc<Self>>,
 }
 
 impl Policy {
     /// The policy without any stored object.
     pub(crate) fn new(cluster: ClusterId) -> Self {
         let (cluster_wide, namespaces, additions, others) = Default::default();
-        Self { cluster, cluster_wide, namespaces, additions, others, bytes: 0 }
+        Self { cluster, cluster_wide, namespaces, additions, others, bytes: 0, shared: None }
+    }
+
+    /// The same policy, with the roles and bindings of [`SHARED`] behind its own.
+    pub(crate) fn with_shared(&self, shared: Arc<Self>) -> Self {
+        Self { shared: Some(shared), ..self.clone() }
+    }
+
+    /// This policy, and then that of [`SHARED`].
+    fn layers(&self) -> impl Iterator<Item = &Self> + Clone {
+        std::iter::once(self).chain(self.shared.as_deref())
     }
 
     /// Adds, replaces or removes one object. The cost is logarithmic in the number of the others.
@@ -170,8 +184,9 @@ impl Policy {
                 (added, self.change(namespace, |rbac| replace(&mut rbac.roles, name, role)).as_deref().map(Role::bytes))
             }
             ROLE_BINDINGS | CLUSTER_ROLE_BINDINGS => {
+                let (own, is_shared) = (name.to_owned(), self.cluster.as_str() == SHARED);
                 let binding =
-                    object.map(|object| RoleBinding { name: name.to_owned(), ..RoleBinding::of(namespace, &object) });
+                    object.map(|object| RoleBinding { name: own, is_shared, ..RoleBinding::of(namespace, &object) });
                 let added = binding.as_ref().map(RoleBinding::bytes);
                 let binding = binding.map(|binding| Named(Arc::new(binding)));
                 (added, self.change(namespace, |rbac| rbac.bind(name, binding)).map(|old| old.0.bytes()))
@@ -231,7 +246,7 @@ impl Policy {
 
     /// All bindings, the default ones last.
     pub fn bindings(&self) -> impl Iterator<Item = &RoleBinding> {
-        let scopes = std::iter::once(&self.cluster_wide).chain(self.namespaces.values());
+        let scopes = self.layers().flat_map(|own| std::iter::once(&own.cluster_wide).chain(own.namespaces.values()));
         scopes.flat_map(|rbac| rbac.bindings.iter()).map(|binding| &*binding.0).chain(self.default_bindings())
     }
 
@@ -249,15 +264,12 @@ impl Policy {
         who: &'a Identity<'a>,
         namespace: &'a str,
     ) -> impl Iterator<Item = &'a RoleBinding> {
-        let scopes = [Some(&self.cluster_wide), self.namespaces.get(namespace)];
-        let by_name = who
-            .names
-            .iter()
-            .flat_map(move |name| scopes.into_iter().flatten().filter_map(move |rbac| rbac.by_user.get(&**name)));
-        let by_group = who
-            .groups
-            .iter()
-            .flat_map(move |group| scopes.into_iter().flatten().filter_map(move |rbac| rbac.by_group.get(&**group)));
+        let scopes = move || {
+            self.layers().flat_map(move |own| [Some(&own.cluster_wide), own.namespaces.get(namespace)]).flatten()
+        };
+        let by_name = who.names.iter().flat_map(move |name| scopes().filter_map(move |rbac| rbac.by_user.get(&**name)));
+        let by_group =
+            who.groups.iter().flat_map(move |group| scopes().filter_map(move |rbac| rbac.by_group.get(&**group)));
         let default =
             self.default_bindings().filter(move |binding| binding.groups.iter().any(|group| who.is_in(group)));
         by_name.chain(by_group).flatten().map(|binding| &*binding.0).chain(default)
@@ -265,27 +277,34 @@ impl Policy {
 
     /// The rules that a binding grants beside those of its role. A stored `admin` replaces them, too.
     pub fn managing_rules(&self, binding: &RoleBinding) -> &'static [Rule] {
-        if binding.manages && !self.cluster_wide.roles.contains_key("admin") {
+        if binding.manages && !self.defining(binding).any(|own| own.cluster_wide.roles.contains_key("admin")) {
             platform::MANAGING.as_slice()
         } else {
             &[]
         }
     }
 
+    /// The policies in which a binding's role is looked up, in order.
+    fn defining<'a>(&'a self, binding: &RoleBinding) -> impl Iterator<Item = &'a Self> + Clone + use<'a> {
+        self.layers().skip(usize::from(binding.is_shared && self.shared.is_some()))
+    }
+
     /// The rules of a binding's role; `None` if that role does not exist.
     pub fn rules<'a>(&'a self, binding: &RoleBinding) -> Option<impl Iterator<Item = &'a Rule> + use<'a>> {
+        let layers = self.defining(binding);
         let stored = |rbac: &'a Rbac| rbac.roles.get(binding.role.as_str()).map(|role| role.rules.as_slice());
+        let cluster_wide = || layers.clone().find_map(|own| stored(&own.cluster_wide));
         let stored = match binding.role_kind {
             RoleKind::Role if !binding.namespace.is_empty() => {
-                let own = self.namespaces.get(binding.namespace.as_str()).and_then(stored);
+                let own = layers.clone().find_map(|own| stored(own.namespaces.get(binding.namespace.as_str())?));
                 Some(own.or_else(|| defaults::namespaced_role(&binding.namespace, &binding.role))?)
             }
-            RoleKind::Role => Some(stored(&self.cluster_wide)?),
-            RoleKind::ClusterRole => stored(&self.cluster_wide),
+            RoleKind::Role => Some(cluster_wide()?),
+            RoleKind::ClusterRole => cluster_wide(),
             RoleKind::Default => None,
         };
         let rank = AGGREGATED.iter().position(|name| stored.is_none() && *name == binding.role);
-        let additions = rank.map(|_| self.additions.values()).into_iter().flatten();
+        let additions = layers.filter(move |_| rank.is_some()).flat_map(|own| own.additions.values());
         let added = additions.filter(move |role| role.aggregates_to <= rank).flat_map(|role| &role.rules);
         Some(stored.or_else(|| defaults::role(&binding.role))?.iter().chain(added))
     }

@@ -52,6 +52,8 @@ pub struct RoleBinding {
     pub groups: Vec<Arc<str>>,
     /// Whether it is a ClusterRoleBinding of `admin` with the annotation of [`platform`].
     pub manages: bool,
+    /// Whether it is stored in `system:admin`, so that no role of a workspace may change what it grants.
+    pub is_shared: bool,
 }
 
 /// The scope in which a binding's role is looked up.
@@ -89,6 +91,7 @@ impl RoleBinding {
             users,
             groups,
             manages: namespace.is_empty() && platform::binds_admin(object) && platform::is_marked(object),
+            is_shared: false,
         }
     }
 

@@ -54,12 +54,15 @@ impl RbacCache {
         after: Option<&ClusterId>,
         max: usize,
     ) -> Vec<ClusterId> {
-        let mut found = if may_have_rights_anywhere(user) {
+        let who = Identity::of(user, ELSEWHERE);
+        let is_bound_everywhere =
+            self.shared(state).is_some_and(|shared| shared.bindings_of(&who, "").any(|binding| binding.is_shared));
+        let mut found = if is_bound_everywhere || may_have_rights_anywhere(user) {
             state.tree().ids_after(after).take(max).cloned().collect()
         } else {
             let mut index = self.subjects.lock().await;
             index.advance(state).await;
-            index.naming(&Identity::of(user, ELSEWHERE), after, max)
+            index.naming(&who, after, max)
         };
         found.extend(special(user).filter(|id| Some(id) > after));
         found.into_iter().take(max).collect()

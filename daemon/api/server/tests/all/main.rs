@@ -41,6 +41,7 @@ mod request_memory;
 mod self_review;
 mod serve;
 mod shards;
+mod shared_roles;
 mod tenants;
 mod token_webhook;
 mod tokens;
