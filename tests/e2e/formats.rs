@@ -58,7 +58,9 @@ async fn holds(federation: &Federation, expected: &Map<String, Value>) -> Result
         let list = federation.client(&format!("{region}-1"))?.get(&format!("/{path}")).await?.ok()?;
         let objects = objects.as_array().context("a place has objects")?;
         let all = |objects: &[Value]| objects.iter().cloned().map(without_addresses).collect::<Vec<_>>();
-        let found = all(list["items"].as_array().map_or(&[], Vec::as_slice));
+        let mut found = all(list["items"].as_array().map_or(&[], Vec::as_slice));
+        // Lists show the default roles, which nothing stores.
+        found.retain(|object| !place.ends_with("/clusterroles") || object["metadata"]["resourceVersion"] != "1");
         ensure!(found == all(objects), "{place} has {}", serde_json::to_string_pretty(&found)?);
         compared += objects.len();
     }

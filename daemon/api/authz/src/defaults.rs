@@ -33,6 +33,11 @@ pub fn role(name: &str) -> Option<&'static [Rule]> {
     ROLES.get(name).map(Vec::as_slice)
 }
 
+/// The names of the default ClusterRoles, in any order.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    ROLES.keys().copied()
+}
+
 static ROLES: LazyLock<HashMap<&str, Vec<Rule>>> =
     LazyLock::new(|| [of_kubernetes(), components::roles(), of_kcp()].concat().into_iter().collect());
 
@@ -58,7 +63,7 @@ pub fn object<'a>(name: &str, rules: impl IntoIterator<Item = &'a Rule>) -> Valu
 /// it includes.
 #[must_use]
 pub fn objects() -> Vec<Value> {
-    let mut names: Vec<&str> = ROLES.keys().copied().collect();
+    let mut names: Vec<&str> = names().collect();
     names.sort_by_key(|name| (AGGREGATED.iter().position(|aggregated| aggregated == name), *name));
     names.into_iter().map(|name| object(name, &ROLES[name])).collect()
 }

@@ -27,10 +27,8 @@ const MIGRATION: &str = "migration.kcp.io";
 /// The state for a read of this kind, with the synthesized objects added.
 pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
     let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
-    let Some(description) = logical_cluster::key(cluster).and_then(|key| parsed(&state.get(&key)?.bytes()).ok()) else {
-        return state;
-    };
-    let (resource, since) = (kind.storage_name(), metadata::text(&description, "creationTimestamp"));
+    let Some(since) = created(&state, cluster) else { return state };
+    let (resource, since) = (kind.storage_name(), since.as_str());
     let implied = SYSTEM_EXPORTS.into_iter().chain([MIGRATION]).filter_map(|name| {
         let (mut object, conditions): (_, &[&str]) = match &*resource {
             BINDINGS if name != MIGRATION => {
@@ -50,6 +48,12 @@ pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc
         Some((key, Draft::of(&object)?))
     });
     Arc::new(state.with_implied(implied))
+}
+
+/// The `creationTimestamp` of a logical cluster of this group, which its synthesized objects share.
+pub fn created(state: &State, cluster: &ClusterId) -> Option<String> {
+    let description = parsed(&state.get(&logical_cluster::key(cluster)?)?.bytes()).ok()?;
+    Some(metadata::text(&description, "creationTimestamp").to_owned())
 }
 
 /// Whether `name` is one of the built-in exports and `cluster` is `root`.
@@ -102,7 +106,8 @@ fn binding(cluster: &ClusterId, name: &str) -> Value {
     binding
 }
 
-fn uid(of: &[u8]) -> String {
+/// The uid of a synthesized object, which is the same in every read.
+pub fn uid(of: &[u8]) -> String {
     let hash = Sha256::digest(of);
     uuid_of(std::array::from_fn(|at| hash[at]))
 }

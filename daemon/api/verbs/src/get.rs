@@ -24,9 +24,7 @@ pub(crate) async fn get(call: &Call<'_>) -> Result<Response, ApiError> {
     let name = call.name()?;
     let key = call.key(name)?;
     let state = state(call, RequestedRevision::parse(call.query.text("resourceVersion"))?).await?;
-    let Some(object) = state.get(&key) else {
-        return form.object(StatusCode::OK, &default_role::instead(call, name)?.to_string().into());
-    };
+    let object = state.get(&key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
     call.expect_visible(&key, object)?;
     let response = form.object(StatusCode::OK, &call.view.bytes(object).await?)?;
     // Indentation and defaults can multiply the size. The response is kept only if its user has room for that.
@@ -44,7 +42,10 @@ pub(crate) async fn state(call: &Call<'_>, desired: RequestedRevision) -> Result
         RequestedRevision::Any => call.home.read_local(),
         RequestedRevision::Given(revision) => not_older(call, Revision(revision)).await?,
     };
-    Ok(if call.path.verb.reads() { system::shown(state, call.cluster, call.kind) } else { state })
+    if !call.path.verb.reads() {
+        return Ok(state);
+    }
+    Ok(default_role::shown(call, system::shown(state, call.cluster, call.kind)))
 }
 
 /// Waits for a revision. It may be one of the workspace's next home, while this replica has not applied the departure.

@@ -34,7 +34,11 @@ pub(crate) async fn patch(call: &Call<'_>, body: Bytes) -> Result<Response, ApiE
     let name = call.name()?;
     let patch = Patch::parse(call, &body, &options)?;
     let compute = |old: &Value| patch.compute(call, old);
-    let new = || patch.compute(call, &default_role::instead(call, name)?);
+    let new = || {
+        let mut new = patch.compute(call, &default_role::instead(call, name)?)?;
+        default_role::detach(call, name, &mut new.object);
+        Ok(new)
+    };
     let (_, changed) = change_or_create(call, name, &options, compute, new).await?;
     let mut response = form.object(StatusCode::OK, &changed.bytes)?;
     response::warn(&mut response, &changed.warnings);

@@ -8,6 +8,7 @@ use crate::body::agree_on_name;
 use crate::body::decoded;
 use crate::call::Call;
 use crate::change::{change_or_create, expect_uid};
+use crate::default_role;
 use crate::response_format::ResponseFormat;
 use crate::write::Desired;
 use hanse_api_http::body::Response;
@@ -32,7 +33,8 @@ pub(crate) async fn update(call: &Call<'_>, body: Bytes) -> Result<Response, Api
             return Err(ApiError::NotFound(call.subject(name)));
         }
         // A client that updates an object it has read does not intend to recreate it after a deletion.
-        let new = desired(again()?);
+        let mut new = desired(again()?);
+        default_role::detach(call, name, &mut new.object);
         expect_uid(call, name, &new.object, "")?;
         Ok(new)
     };
