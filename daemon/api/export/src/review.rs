@@ -2,7 +2,6 @@
 
 use hanse_schema::export::{GROUP, resource_of};
 use hanse_schema::value::text;
-use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
 use super::offer::Offer;
@@ -22,11 +21,7 @@ pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Resul
     let (verb, resource) = (text(&asked["verb"]), resource_of(asked));
     let name = qualified(resource.0, resource.1);
     let claimed = offer.claims().find(|claim| claim.resource == resource).and_then(|claim| claim.storage());
-    let is_accepted = |claim: &Claim| {
-        claimed.as_ref() == Some(&claim.storage)
-            && claim.allows(verb)
-            && (claim.storage != WORKSPACES || matches!(verb, "get" | "list"))
-    };
+    let is_accepted = |claim: &Claim| claimed.as_ref() == Some(&claim.storage) && claim.allows(verb);
     let opens = |binding: &Binding| binding.storage(&name).is_some() || binding.claims.iter().any(is_accepted);
     let is_open = resource == (GROUP, "apibindings") && matches!(verb, "get" | "list" | "watch")
         || services.crds.bindings(&state, cluster).of_export(export).any(opens);

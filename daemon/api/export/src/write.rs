@@ -76,7 +76,10 @@ pub async fn complete(
 
 /// Restricts a provider's write to objects that its claim covers. As in kcp, the object gets the labels that the
 /// claim's selector requires.
-fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), ApiError> {
+///
+/// # Errors
+/// 403.
+pub fn within(context: &Context<'_>, claim: &Claim, object: &mut Value) -> Result<(), ApiError> {
     for (key, value) in claim.labels.as_object().into_iter().flatten() {
         if metadata::label(object, key).is_none() {
             set_label(object, key, text(value));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
@@ -111,6 +111,8 @@ pub struct Claim {
     pub places: Vec<Vec<Value>>,
     /// An additional filter, for a read that no label selector can describe.
     pub reach: Option<Arc<Reach>>,
+    /// The revision at which the claims of `reach` were read.
+    pub read_at: Revision,
 }
 
 /// The objects that several claims grant access to together.
@@ -149,7 +151,7 @@ impl Binding {
                 selector: Selector::from_object(claim.selector, "").ok()?,
                 labels: claim.selector["matchLabels"].clone(),
                 places: places.into_iter().filter(|places| !places.is_empty()).collect(),
-                reach: None,
+                ..Claim::default()
             })
         };
         Self {

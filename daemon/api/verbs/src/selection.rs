@@ -72,7 +72,8 @@ impl Selection {
     }
 
     /// Excludes the objects that a provider's claim does not cover.
-    pub(crate) fn within(self, claim: Option<&Claim>) -> Self {
+    #[must_use]
+    pub fn within(self, claim: Option<&Claim>) -> Self {
         Self { reach: claim.and_then(|claim| claim.reach.clone()), ..self }
     }
 

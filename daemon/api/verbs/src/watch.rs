@@ -13,8 +13,8 @@
 //! It holds no compiled CRD, which would escape the bound of their cache. It looks that up for each line that needs it.
 
 mod bound_kinds;
-mod consumers;
 mod crd;
+mod relist;
 
 use std::borrow::Cow;
 use std::pin::Pin;
@@ -42,9 +42,8 @@ use tokio::time::{Instant, Sleep};
 use crate::call::Call;
 use crate::get;
 use crate::response_format::ResponseFormat;
-use crate::selection::{Selection, is_across_consumers};
+use crate::selection::Selection;
 use bound_kinds::BoundKinds;
-use consumers::Consumers;
 use crd::{Change, Crd};
 use hanse_api_context::metrics::WatchEnd;
 use hanse_api_context::services::{ConcurrencyPermit, Services};
@@ -59,6 +58,7 @@ use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::table::{INITIAL_EVENTS_END, ShapedAs, Shaper};
 use hanse_api_kinds::view::View;
+use relist::Relist;
 
 /// Opens the stream.
 pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
@@ -126,7 +126,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
     watch.initial_memory = initial_memory;
     watch.crd = Crd::of(call);
     watch.bound_kinds = bound_kinds;
-    watch.consumers = is_across_consumers(call).then(|| Consumers::after(call.home, after.min(selected)));
+    watch.relists = Relist::of(call, after.min(selected));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
 }
 
@@ -307,8 +307,8 @@ struct Watch {
     lines: Lines,
     /// `None` for built-in kinds.
     crd: Option<Crd>,
-    /// Only for a provider's watch over all consumers.
-    consumers: Option<Consumers>,
+    /// Empty outside virtual workspaces.
+    relists: Vec<Relist>,
     /// Only for a watch of all CRDs of a logical cluster.
     bound_kinds: Option<Box<BoundKinds>>,
     subscription: Subscription,
@@ -345,7 +345,7 @@ impl Watch {
         Self {
             lines,
             crd: None,
-            consumers: None,
+            relists: Vec::new(),
             bound_kinds: None,
             subscription,
             initial: Vec::new().into_iter(),
@@ -453,7 +453,7 @@ impl Watch {
             // Poll the reasons to end before the events, so that a busy stream ends too.
             let woken = tokio::select! {
                 biased;
-                expired = Consumers::changed(&mut self.consumers) => return Err(expired),
+                expired = Relist::first(&mut self.relists) => return Err(expired),
                 () = self.closed.as_mut() => WakeReason::End,
                 () = self.timer.as_mut() => WakeReason::Timer,
                 written = Crd::written(&mut self.crd) => WakeReason::Crd(written),

@@ -193,9 +193,11 @@ struct StoredWorkspace {
 }
 
 impl StoredWorkspace {
-    fn in_state(state: &State, key: &Key) -> Result<Option<Self>, ApiError> {
-        let (Some(object), Some(row)) = (state.get(key), row(state, key)) else { return Ok(None) };
-        Ok(Some(Self { row, object: parsed(&object.bytes())? }))
+    fn in_state(call: &Call<'_>, state: &State, key: &Key) -> Result<Self, ApiError> {
+        let (object, row) =
+            state.get(key).zip(row(state, key)).ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
+        call.expect_visible(key, object)?;
+        Ok(Self { row, object: parsed(&object.bytes())? })
     }
 
     fn resource_version(&self) -> &str {
@@ -206,7 +208,7 @@ impl StoredWorkspace {
 /// Reads the Workspace with a linearizable read in this region.
 async fn find(call: &Call<'_>, sender: &Sender<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
     let state = settled(call, sender, key).await?;
-    StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))
+    StoredWorkspace::in_state(call, &state, key)
 }
 
 /// A linearizable read of a state in which the workspace at the key is not about to arrive here. So this group serves
@@ -517,8 +519,7 @@ async fn delete_here(
     let mut admission = ParentAdmission::of(call, sender, &parent);
     loop {
         let state = settled(call, sender, key).await?;
-        let found =
-            StoredWorkspace::in_state(&state, key)?.ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
+        let found = StoredWorkspace::in_state(call, &state, key)?;
         if found.row.owner != *call.home.group() {
             return Ok(None);
         }
@@ -578,7 +579,7 @@ pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body
     let form = ResponseFormat::of(call)?;
     let options = ListOptions::parse(call.query, false)?;
     let delete_options = DeleteOptions::of(call, &body)?;
-    let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?;
+    let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
     let page = list::page(call, &options, &selection).await?;
     for (key, _) in &page.objects {
         match delete_one(call, sender, &form, key, &delete_options).await {

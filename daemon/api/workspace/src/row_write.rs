@@ -34,6 +34,9 @@ impl<'a> RowWrite<'a> {
         if let Some(warnings) = parent.mutate(&name, write.operation()).await? {
             write.changed(warnings);
         }
+        if let Some(claim) = call.claim {
+            hanse_api_export::write::within(call, claim, write.object_mut())?;
+        }
         if exists {
             content::keep_finalizer(write.object_mut());
         }

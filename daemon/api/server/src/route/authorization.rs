@@ -196,6 +196,9 @@ async fn of_provider(
     authenticated: &mut AuthenticatedRequest<'_>,
     desired: Option<&User>,
 ) -> Result<Permit, ApiError> {
+    if authenticated.forwarded && is_question(&authenticated.request) {
+        return of_providers_question(services, authenticated, desired).await.map(Permit::to);
+    }
     let provider = Provider::of(services, authenticated, desired).await?;
     let Target::Cluster(text) = &authenticated.request.target else {
         return Ok(Permit {
@@ -204,13 +207,35 @@ async fn of_provider(
         });
     };
     let located = find(services, text, authenticated).await?;
-    if located.group != *services.federation.local().group() {
+    let opened = if located.group == *services.federation.local().group() {
+        provider.open(services, authenticated, Some(&located.cluster)).await?
+    } else if is_workspace_write(&authenticated.request) {
+        provider.open_remote(services, authenticated, &located).await?
+    } else {
         return Ok(Permit::to(RouteTarget::Elsewhere(located)));
+    };
+    Ok(Permit { opened: Some(opened), target: RouteTarget::Here(located) })
+}
+
+/// Routes the admission of a Workspace that a provider writes. The region that owns the row has checked the claim.
+async fn of_providers_question(
+    services: &Services,
+    authenticated: &mut AuthenticatedRequest<'_>,
+    desired: Option<&User>,
+) -> Result<RouteTarget, ApiError> {
+    let (Target::Cluster(text), Some((provider, _))) = (&authenticated.request.target, &authenticated.request.export)
+    else {
+        return Err(ApiError::NoSuchPath);
+    };
+    let located = find(services, text, authenticated).await?;
+    if located.group != *services.federation.local().group() {
+        return Ok(RouteTarget::Elsewhere(located));
     }
-    Ok(Permit {
-        opened: Some(provider.open(services, authenticated, Some(&located.cluster)).await?),
-        target: RouteTarget::Here(located),
-    })
+    if let Some(desired) = desired {
+        let assume = |rights: &Rights<'_>| impersonation::assume(rights, desired);
+        authenticated.user = Arc::new(services.policies.decide_nearby(provider, &authenticated.user, assume).await?);
+    }
+    Ok(RouteTarget::Here(located))
 }
 
 /// Checks that the forwarding region is trusted to assert that a client holds the key of its certificate. Any region
@@ -235,6 +260,11 @@ pub(crate) fn believe(services: &Services, from: &GroupId, request: &Request, us
 /// Whether the request asks a parent's home to admit a Workspace.
 pub(crate) fn is_question(request: &Request) -> bool {
     matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_question(path))
+}
+
+/// Whether the request writes Workspaces, which the region of each child does.
+pub(crate) fn is_workspace_write(request: &Request) -> bool {
+    matches!(&request.kind, RequestKind::Resource(path) if hanse_api_workspace::is_projected(path) && !path.verb.reads())
 }
 
 /// Whether only the home can serve the request. Every region holds all Workspaces and Shards.

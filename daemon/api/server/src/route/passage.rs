@@ -14,7 +14,7 @@ use hanse_store::state::State;
 use http::Method;
 use tokio::sync::Semaphore;
 
-use crate::route::authorization::{is_for_home, is_question};
+use crate::route::authorization::{is_for_home, is_question, is_workspace_write};
 use crate::route::ledger::Ledger;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::look;
@@ -112,7 +112,7 @@ impl Passage {
             // Other requests are forwarded for the sake of a child's row or of a tunnel.
             let needs_home = is_for_home(request)
                 || is_question(request)
-                || request.export.is_some()
+                || request.export.is_some() && !is_workspace_write(request)
                 || matches!(request.kind, RequestKind::Agent(_, AgentVerb::Register));
             self.note(&**home, Role::Target, id, from.filter(|_| needs_home)).await?;
         }

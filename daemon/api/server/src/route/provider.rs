@@ -3,14 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::export::{BINDINGS, GROUP, shown_name, storage_name};
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::{KINDS, by_plural};
 use hanse_schema::selector::label::Selector;
+use hanse_schema::value::items;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::workspace::WORKSPACES;
+use serde_json::Value;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::inactive;
@@ -21,6 +24,8 @@ use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
 use hanse_api_export::offer::Offer;
 use hanse_api_export::{claims, crd, maximum};
+use hanse_api_http::federation::locate::ClusterLocation;
+use hanse_api_http::federation::{ForwardedRequest, Purpose, envelope};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
 use hanse_api_http::status::{ApiError, Subject, qualified};
 use hanse_api_kinds::binding::{Binding, Claim, EXPORT_LABEL, Reach, crd_by_identity, crd_key, hashed};
@@ -29,6 +34,9 @@ use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::outline::Schemas;
 use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
+
+/// The limit for another region's list of one consumer's bindings of one export.
+const BINDINGS_BYTES_MAX: usize = 4 << 20;
 
 /// The documents or the resource that a provider's request is served from.
 pub(crate) enum ProviderTarget {
@@ -79,6 +87,47 @@ impl Provider {
         authenticated: &mut AuthenticatedRequest<'_>,
         consumer: Option<&ClusterId>,
     ) -> Result<ProviderTarget, ApiError> {
+        self.open_with(services, authenticated, consumer, None).await
+    }
+
+    /// Like [`Provider::open`], for a consumer whose home is another region. Only the region of a child writes its
+    /// Workspace, so that region reads the consumer's bindings as the provider does.
+    pub(super) async fn open_remote(
+        &self,
+        services: &Services,
+        authenticated: &mut AuthenticatedRequest<'_>,
+        consumer: &ClusterLocation,
+    ) -> Result<ProviderTarget, ApiError> {
+        let (service, label) =
+            (authenticated.request.service(), hashed(&format!("{}:{}", self.export.0, self.export.1)));
+        let path = format!("{service}/clusters/{}/apis/{GROUP}/v1alpha2/apibindings", consumer.cluster);
+        let request = ForwardedRequest {
+            method: "GET".to_owned(),
+            target: format!("{path}?labelSelector={EXPORT_LABEL}%3D{label}"),
+            headers: envelope::impersonation(&authenticated.headers).collect(),
+            body: Bytes::new(),
+            credentials: authenticated.credentials.clone(),
+            purpose: Purpose::Plain,
+        };
+        let response = services.federation.forward(&consumer.group, request).await?;
+        if response.status == 403 {
+            let why = "it takes a binding of the export there, and the verb list on apiexports/content";
+            return Err(Action::of(&authenticated.request).refused(&self.user.name, &format!("{DENIED}: {why}")));
+        }
+        let list: Value = response.json(BINDINGS_BYTES_MAX).await.ok_or_else(|| {
+            ApiError::Unavailable(format!("region {} does not send the claims, please try again", consumer.group))
+        })?;
+        let bindings: Vec<Binding> = items(&list["items"]).iter().map(Binding::of).collect();
+        self.open_with(services, authenticated, Some(&consumer.cluster), Some(&bindings)).await
+    }
+
+    async fn open_with(
+        &self,
+        services: &Services,
+        authenticated: &mut AuthenticatedRequest<'_>,
+        consumer: Option<&ClusterId>,
+        fetched: Option<&[Binding]>,
+    ) -> Result<ProviderTarget, ApiError> {
         let (home, (cluster, name)) = (services.federation.local(), &self.export);
         authenticated.user = Arc::clone(&self.user);
         let mut state = home.read_linearizable().await?;
@@ -94,7 +143,10 @@ impl Provider {
         let (action, id) = (Action::of(&authenticated.request), offer.id());
         let refused = |why: &str| action.refused(&self.user.name, &format!("{DENIED}: {why}"));
         let all = consumer.map(|consumer| services.crds.bindings(&state, consumer));
-        let bindings: Vec<&Binding> = all.iter().flat_map(|all| all.of_export(&id)).collect();
+        let bindings: Vec<&Binding> = match fetched {
+            Some(fetched) => fetched.iter().filter(|binding| binding.export == id).collect(),
+            None => all.iter().flat_map(|all| all.of_export(&id)).collect(),
+        };
         if consumer.is_some() && bindings.is_empty() {
             return Err(refused("the workspace does not bind the export"));
         }
@@ -224,29 +276,28 @@ impl Scope<'_> {
         Some((Claim { reach: Some(Arc::new(reach)), ..with(&["get", "list", "watch"]) }, None))
     }
 
-    /// Restricts a claim on Workspaces to get and list. Workspaces are rows of the tree that other regions own. So they
-    /// have no claim label for a watch to follow, and a claim cannot replace RBAC in a write.
+    /// Workspaces are rows of the tree that other regions own, so they have no claim labels. The request selects them by
+    /// the accepted claims themselves.
     fn on_workspaces(&self, path: &ResourcePath, claim: Claim) -> Claim {
         // A GET of `~` creates a home workspace.
-        if !matches!(path.verb, Verb::Get | Verb::List) || path.name.as_deref() == Some("~") {
+        if path.name.as_deref() == Some("~") {
             return Claim::default();
         }
-        let verbs = claim.verbs.clone();
+        let (id, verb) = (self.offer.id(), path.verb.as_str());
         let reach = match self.consumer {
-            Some(_) => Reach::AnyOf(vec![claim]),
+            Some(_) => Reach::AnyOf(vec![claim.clone()]),
             None => {
-                let (id, mut by_consumer) = (self.offer.id(), BTreeMap::new());
-                let (label, all) = (hashed(&id), excerpt::scope(BINDINGS, None));
+                let (label, all, mut by_consumer) = (hashed(&id), excerpt::scope(BINDINGS, None), BTreeMap::new());
                 for (key, _) in self.state.list(&all, None).filter(|(_, own)| own.label(EXPORT_LABEL) == Some(&label)) {
                     let bindings = self.services.crds.bindings(self.state, &key.cluster());
                     let mut claims = bindings.of_export(&id).flat_map(|own| &own.claims);
-                    let accepted = claims.find(|claim| claim.storage == WORKSPACES && claim.allows("list"));
+                    let accepted = claims.find(|claim| claim.storage == WORKSPACES && claim.allows(verb));
                     by_consumer.extend(accepted.map(|claim| (key.cluster_str().to_owned(), claim.clone())));
                 }
                 Reach::ByConsumer(by_consumer)
             }
         };
-        Claim { verbs, reach: Some(Arc::new(reach)), ..Claim::default() }
+        Claim { export: id, reach: Some(Arc::new(reach)), read_at: self.state.revision(), ..claim }
     }
 
     /// For wildcard requests: the bound CRDs of resources that were removed from the export but that a binding still

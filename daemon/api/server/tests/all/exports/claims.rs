@@ -72,14 +72,82 @@ async fn types_and_workspaces_are_claimed_by_the_identity_of_the_built_in_export
         assert_eq!(us.listed(&format!("{place}{types}")).await, "port");
         assert_eq!(us.listed(&format!("{place}{WORKSPACES}")).await, "open");
     }
-    for (method, end, status) in [
-        ("GET", "/open", 200),
-        ("GET", "/~", 403),
-        ("GET", "?watch=1", 403),
-        ("DELETE", "/open", 403),
-        ("POST", "", 403),
-    ] {
-        us.by("alice", &format!("{method} {one}{WORKSPACES}{end}"), &Value::Null).await.expect(status);
+    for (end, status) in [("/open", 200), ("/~", 403)] {
+        us.get_by("alice", &format!("{one}{WORKSPACES}{end}")).await.expect(status);
+    }
+}
+
+fn on_workspaces(verbs: &str) -> Value {
+    json!({"group": "tenancy.kcp.io", "resource": "workspaces", "verbs": verbs.split(' ').collect::<Value>()})
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_of_claimed_workspaces_ends_when_the_claim_changes() {
+    let all = bound(&json!([on_workspaces("*")])).await;
+    let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    us.decide(&json!([accepted(&on_workspaces("get list watch"))])).await;
+    let mut watches = Vec::new();
+    for place in [&every, &one] {
+        watches.push(us.open_as(&format!("GET {place}{WORKSPACES}?watch=1"), "alice").await);
+    }
+    us.merge(&format!("{GLOBEX}{BINDINGS}/boats"), &json!({"metadata": {"labels": {"a": "b"}}})).await.expect(200);
+    for (parent, name) in [(SHOP, "closed"), (GLOBEX, "open")] {
+        us.post(&format!("{parent}{WORKSPACES}"), &named(name)).await.expect(201);
+    }
+    for watch in &mut watches {
+        assert_eq!(watch.shown(1).await, ["ADDED open"]);
+    }
+    us.by("alice", &format!("DELETE {one}{WORKSPACES}/open"), &Value::Null).await.failure(403);
+    us.decide(&json!([accepted(&on_workspaces("get list"))])).await;
+    us.post(&format!("{GLOBEX}{WORKSPACES}"), &named("later")).await.expect(201);
+    for watch in &mut watches {
+        assert_eq!(watch.next().await.unwrap()["object"]["code"], 410);
+    }
+    us.get_by("alice", &format!("{one}{WORKSPACES}?watch=1")).await.failure(403);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_provider_writes_claimed_workspaces_through_and_in_every_region() {
+    let all = bound(&json!([on_workspaces("*")])).await;
+    let (us, one) = (&all[1], all[1].virtual_workspace("boats").await.1);
+    let new = |name: &str, region: &str| json!({"metadata": {"name": name}, "spec": {"location": {"selector": {"matchLabels": {"region": region}}}}});
+    for region in &all {
+        region.by("alice", &format!("POST {one}{WORKSPACES}"), &new("early", "eu")).await.failure(403);
+    }
+    let mut decision = accepted(&on_workspaces("*"));
+    decision["selector"] = json!({"matchLabels": {"by": "provider"}});
+    us.decide(&json!([decision])).await;
+    for (through, home) in [(0, "eu"), (0, "us"), (1, "eu"), (1, "us")] {
+        let (name, own) = (format!("{home}-{through}"), format!("own-{home}-{through}"));
+        let send = async |method: &str, end: &str, body: Value| {
+            let (line, alive) = (format!("{method} {one}{WORKSPACES}{end}"), exchanging(&all));
+            tokio::select! { reply = all[through].by("alice", &line, &body) => reply, never = alive => never }
+        };
+        let made = send("POST", "", new(&name, home)).await.expect(201);
+        assert_eq!([&made["metadata"]["labels"]["by"], &made["metadata"]["labels"]["region"]], ["provider", home]);
+        all[usize::from(home == "us")].post(&format!("{GLOBEX}{WORKSPACES}"), &new(&own, home)).await.expect(201);
+        synchronize(&all);
+        let label = |key: &str| json!({"metadata": {"labels": {key: "other"}}});
+        send("PATCH", &format!("/{name}"), label("kind")).await.expect(200);
+        send("PATCH", &format!("/{name}"), label("by")).await.failure(403);
+        send("PATCH", &format!("/{own}"), label("kind")).await.failure(404);
+        send("DELETE", &format!("/{own}"), Value::Null).await.failure(404);
+        send("POST", &format!("/{name}/move"), json!({"parent": "root"})).await.failure(403);
+        let gone = send("DELETE", "", Value::Null).await.expect(200);
+        assert!(field(&gone, "name").iter().all(|one| !one.starts_with("own")), "{gone}");
+        synchronize(&all);
+        for (name, is_deleted) in [(name, true), (own, false)] {
+            let stored = us.get(&format!("{GLOBEX}{WORKSPACES}/{name}")).await.expect(200);
+            assert_eq!(stored["metadata"]["deletionTimestamp"].is_string(), is_deleted, "{name}");
+        }
+    }
+}
+
+/// Exchanges the tree until it is dropped.
+async fn exchanging<T>(all: &[Region]) -> T {
+    loop {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        synchronize(all);
     }
 }
 
