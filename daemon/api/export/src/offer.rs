@@ -84,6 +84,12 @@ impl Offer {
         PermissionClaim::all(&self.object)
     }
 
+    /// The claim that opens a resource. One that names the resource itself comes first.
+    pub fn claim_on(&self, resource: (&str, &str)) -> Option<PermissionClaim<'_>> {
+        let opening = self.claims().filter(|claim| claim.resources().any(|own| own == resource));
+        opening.min_by_key(|claim| claim.resource != resource)
+    }
+
     /// Whether the provider's roles bound the permissions of consumers.
     pub(crate) fn has_maximal_policy(&self) -> bool {
         self.object["spec"]["maximalPermissionPolicy"]["local"].is_object()

@@ -20,7 +20,7 @@ pub async fn allows(context: &Context<'_>, export: &str, asked: &Value) -> Resul
     let (offer, cluster) = Offer::named(services, &state, export).zip(context.cluster).ok_or(ApiError::NoSuchPath)?;
     let (verb, resource) = (text(&asked["verb"]), resource_of(asked));
     let name = qualified(resource.0, resource.1);
-    let claimed = offer.claims().find(|claim| claim.resource == resource).and_then(|claim| claim.storage());
+    let claimed = offer.claim_on(resource).and_then(|claim| claim.storage());
     let is_accepted = |claim: &Claim| claimed.as_ref() == Some(&claim.storage) && claim.allows(verb);
     let opens = |binding: &Binding| binding.storage(&name).is_some() || binding.claims.iter().any(is_accepted);
     let is_open = resource == (GROUP, "apibindings") && matches!(verb, "get" | "list" | "watch")

@@ -69,6 +69,16 @@ impl<'a> PermissionClaim<'a> {
         qualified(self.resource.0, self.resource.1)
     }
 
+    /// The resources that the claim opens: its own, and for events those of the other group, too.
+    pub fn resources(&self) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        let twin = match self.resource {
+            ("", "events") => Some(("events.k8s.io", "events")),
+            ("events.k8s.io", "events") => Some(("", "events")),
+            _ => None,
+        };
+        std::iter::once(self.resource).chain(twin.filter(|_| self.identity.is_empty()))
+    }
+
     /// Whether this decision refers to an export's claim. A decision without an identity matches any identity.
     #[must_use]
     pub fn decides(&self, claim: &PermissionClaim<'_>) -> bool {
@@ -99,8 +109,17 @@ impl<'a> PermissionClaim<'a> {
 
 /// The built-in kind of a resource, if providers can claim it.
 pub fn claimable((group, plural): (&str, &str)) -> Option<&'static Arc<Kind>> {
-    const OF_KCP: [&str; 6] =
-        ["apibindings", "logicalclusters", "partitions", "partitionsets", "workspaces", "workspacetypes"];
+    const OF_KCP: [&str; 9] = [
+        "apibindings",
+        "apiexports",
+        "apiresourceschemas",
+        "logicalclusters",
+        "partitions",
+        "partitionsets",
+        "workspaceauthenticationconfigurations",
+        "workspaces",
+        "workspacetypes",
+    ];
     let is_closed = plural.starts_with("selfsubject")
         || group.starts_with("flowcontrol.")
         || group.ends_with(".hanse.dev")

@@ -231,7 +231,7 @@ impl Scope<'_> {
     /// The warning for a built-in resource that is missing only because the export does not claim it.
     fn unclaimed(&self, path: &ResourcePath) -> Option<String> {
         let resource = (&*path.group, &*path.resource);
-        let is_unclaimed = claimable(resource).is_some() && self.offer.claims().all(|claim| claim.resource != resource);
+        let is_unclaimed = claimable(resource).is_some() && self.offer.claim_on(resource).is_none();
         let name = qualified(resource.0, resource.1);
         is_unclaimed.then(|| format!("the export does not claim {name}: add it to `hanse api publish --claim`"))
     }
@@ -240,7 +240,7 @@ impl Scope<'_> {
     /// selector for collection requests.
     fn claim(&self, path: &ResourcePath) -> Option<(String, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
-        let asked = self.offer.claims().find(|claim| claim.resource == resource)?;
+        let asked = self.offer.claim_on(resource)?;
         let (storage, verb) = (asked.storage()?, path.verb.as_str());
         let asked = Claim { verbs: asked.verbs().map(str::to_owned).collect(), ..Claim::default() };
         let mut requirement = claims::requirement(&id, verb);
@@ -336,15 +336,17 @@ impl Scope<'_> {
             Some(_) => self.bindings.iter().flat_map(|binding| binding.crds()).collect(),
             None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),
         };
-        let mut kinds: Vec<Arc<Kind>> = KINDS.iter().filter(|kind| kind.plural == "apibindings").cloned().collect();
-        for (resource, storage) in self.offer.claims().filter_map(|claim| Some((claim.resource, claim.storage()?))) {
+        let mut built_in = BTreeSet::new();
+        for (claim, storage) in self.offer.claims().filter_map(|claim| Some((claim, claim.storage()?))) {
             match storage.ends_with(':') {
                 _ if self.consumer.is_some() && self.accepted(&storage).next().is_none() => {}
-                _ if storage == BINDINGS => {}
-                true => keys.extend(self.claimed(resource, &storage)),
-                false => kinds.extend(claimable(resource).cloned()),
+                true => keys.extend(self.claimed(claim.resource, &storage)),
+                false => built_in.extend(claim.resources()),
             }
         }
+        built_in.insert((GROUP, "apibindings"));
+        let kinds: Vec<Arc<Kind>> =
+            KINDS.iter().filter(|kind| built_in.contains(&(&*kind.group, &*kind.plural))).cloned().collect();
         let crds = &self.services.crds;
         let bindings = self.consumer.map(|consumer| crds.bindings(self.state, consumer));
         crds.catalogue_of(self.state, &keys, bindings.as_ref(), Some(&kinds))

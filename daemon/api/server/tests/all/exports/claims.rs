@@ -317,3 +317,32 @@ async fn a_claim_names_a_resource_and_a_group_by_valid_names() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn schemas_exports_and_both_groups_of_events_are_claimed_as_in_kcp() {
+    let of_kcp = |resource: &str| json!({"group": "apis.kcp.io", "resource": resource, "verbs": ["*"]});
+    let asked = [of_kcp("apiresourceschemas"), of_kcp("apiexports"), claim("events", "*")];
+    let all = bound(&json!(asked)).await;
+    let (us, (every, one)) = (&all[1], all[1].virtual_workspace("boats").await);
+    us.define(GLOBEX, &schema("own", "Raft")).await;
+    assert_eq!(says(&us.decide(&asked.iter().map(accepted).collect()).await, "PermissionClaimsValid"), "True");
+    us.by("alice", &format!("POST {one}{EXPORTS}"), &export_of("rafts", &["own.rafts"])).await.expect(201);
+    let event = json!({"metadata": {"name": "sunk"}, "involvedObject": {"namespace": "default"}});
+    us.post(&format!("{GLOBEX}/api/v1/namespaces/default/events"), &event).await.expect(201);
+    rest(&all).await;
+    for place in [&every, &one] {
+        assert_eq!(us.listed(&format!("{place}{V1}/apiresourceschemas")).await, "own.rafts.sea.example.com");
+        for path in [EXPORTS.to_owned(), format!("{V1}/apiexports")] {
+            assert_eq!(us.listed(&format!("{place}{path}")).await, "rafts");
+        }
+        for (group, resource) in [("/api/v1", "events"), ("/apis/events.k8s.io/v1", "events"), (V1, "apiexports")] {
+            let served = us.get_by("alice", &format!("{place}{group}")).await.expect(200)["resources"].take();
+            assert!(served.as_array().unwrap().iter().any(|one| one["name"] == resource), "{served}");
+        }
+        let events = us.listed(&format!("{place}/apis/events.k8s.io/v1/events?fieldSelector=metadata.name=sunk")).await;
+        assert_eq!(events, "sunk");
+    }
+    let before = us.home_revision();
+    rest(&all).await;
+    assert_eq!(us.home_revision(), before, "the labels and the status of a claimed export come to rest");
+}
