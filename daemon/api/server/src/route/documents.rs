@@ -47,7 +47,7 @@ pub(super) async fn respond(
             schemas.clone_from(own);
             Arc::clone(catalogue)
         }
-        (RouteTarget::Wildcard, _) => Catalogue::of_only("logicalclusters"),
+        (RouteTarget::Wildcard, _) => Catalogue::of_read_only("logicalclusters"),
         (RouteTarget::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
         (RouteTarget::Here(located), _) => {
             let state = home.read_linearizable().await?;

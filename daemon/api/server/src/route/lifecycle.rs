@@ -75,10 +75,7 @@ impl Controller {
                 self.narrow(authenticated);
                 Ok(())
             }
-            verb => Err(ApiError::MethodNotAllowed(
-                Subject::new(action.group, action.resource, action.name),
-                verb.to_owned(),
-            )),
+            _ => Err(not_served(&action)),
         }
     }
 
@@ -107,10 +104,12 @@ impl Controller {
                 ),
             });
         }
-        let is_own_matter = is_description(&action)
-            && (action.subresource == "status" || matches!(action.verb, "get" | "list" | "watch"));
+        if is_description(&action) && action.subresource.is_empty() && !matches!(action.verb, "get" | "list" | "watch")
+        {
+            return Err(not_served(&action));
+        }
         let is_permitted = |rule: &Rule| is_checked || rule.grants(&action);
-        let mut user = if is_own_matter || is_document(authenticated) || self.rules.iter().any(is_permitted) {
+        let mut user = if is_description(&action) || is_document(authenticated) || self.rules.iter().any(is_permitted) {
             let mut user = plain(&self.user, cluster.as_str());
             user.groups.push(format!("system:kcp:{}:{}", self.stage.actor, self.name));
             user
@@ -138,6 +137,10 @@ impl Controller {
 
 fn is_description(action: &Action<'_>) -> bool {
     (action.group, action.resource) == ("core.kcp.io", "logicalclusters")
+}
+
+fn not_served(action: &Action<'_>) -> ApiError {
+    ApiError::MethodNotAllowed(Subject::new(action.group, action.resource, action.name), action.verb.to_owned())
 }
 
 fn is_document(authenticated: &AuthenticatedRequest<'_>) -> bool {

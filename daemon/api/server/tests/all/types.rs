@@ -148,6 +148,9 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
     us.get_by("bob", &format!("{everywhere}{CLUSTERS}")).await.expect(403);
     us.get_by("ed", &format!("{everywhere}/api/v1/secrets")).await.expect(404);
     assert_eq!(us.get_by("ed", &format!("{everywhere}/apis")).await.expect(200)["groups"][0]["name"], "core.kcp.io");
+    let served = us.get_by("ed", &format!("{everywhere}/apis/core.kcp.io/v1alpha1")).await.expect(200);
+    let verbs: Value = served["resources"].as_array().unwrap().iter().map(|one| one["verbs"].clone()).collect();
+    assert_eq!(verbs, json!([["get", "list", "watch"]]));
     let mut starting = us.open_as(&format!("GET {everywhere}{CLUSTERS}?watch=1"), "ed").await;
     let ending = format!("{}{CLUSTERS}", acceptor("terminating", &full, "*"));
 
@@ -170,6 +173,8 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
         (format!("GET {}{MAPS}", acceptor("initializing", &full, &acme)), Value::Null, 403),
         (format!("GET {as_end}{MAPS}"), Value::Null, 403),
         (format!("GET /clusters/{id}{MAPS}"), Value::Null, 403),
+        (format!("PATCH {as_full}{CLUSTER}"), json!({"metadata": {"labels": {"a": "b"}}}), 405),
+        (format!("DELETE {as_full}{CLUSTER}"), Value::Null, 405),
         (format!("PATCH {as_base}{CLUSTER}/status"), left(&[]), 422),
         (format!("PATCH {as_base}{CLUSTER}/status"), json!({"status": {"terminators": []}}), 422),
         (format!("PATCH {as_base}{CLUSTER}/status"), left(&[&full]), 200),
