@@ -58,7 +58,7 @@ fn is_older_version(kind: &Kind) -> bool {
 }
 
 fn is_events_form(kind: &Kind) -> bool {
-    (&kind.group, &kind.plural) != (&kind.storage.0, &kind.storage.1)
+    kind.group != kind.storage.0
 }
 
 fn translate(object: Value, from: &TypeDescriptor, to: &TypeDescriptor, api_version: &str) -> Value {

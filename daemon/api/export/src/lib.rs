@@ -27,6 +27,7 @@ pub mod system;
 
 pub mod offer;
 
+pub mod bound_schemas;
 pub mod breakage;
 pub mod crd;
 mod shortage;

@@ -4,6 +4,7 @@
 //! /clusters/<path | id | *>/<kubernetes path>      below a logical cluster
 //! /services/{initializing,terminating}workspaces/<cluster>:<type>/clusters/...
 //! /services/apiexport/<cluster id>/<export>/clusters/...
+//! /services/apiresourceschema/<cluster id>[/clusters/<the same | *>]/<kubernetes path>
 //! /services/admin[/clusters/<any>]/<kubernetes path>   the regions, as Shards
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
@@ -262,6 +263,8 @@ pub struct Request {
     pub lifecycle: Option<Lifecycle>,
     /// The export whose virtual workspace the path addresses, if any.
     pub export: Option<ExportName>,
+    /// Whether the path addresses the virtual workspace of the schemas that the target has bound.
+    pub is_for_schemas: bool,
     /// The identity hash after the resource name, as in `widgets:<hash>`.
     pub identity: Option<String>,
     /// The addressed logical cluster, wildcard or host.
@@ -280,6 +283,8 @@ pub struct Request {
 pub const ADMIN_CLUSTER: &str = "system:shards";
 /// The URL prefix of the virtual workspaces of exports.
 pub const EXPORT_SERVICE: &str = "/services/apiexport/";
+/// The URL prefix of the virtual workspaces of bound schemas.
+const SCHEMA_SERVICE: &str = "/services/apiresourceschema/";
 /// Maximum length of the segment after `/clusters/`. A longer workspace path cannot be used in a URL.
 const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
@@ -294,14 +299,20 @@ impl Request {
         let query = Query::parse(query)?;
         let (lifecycle, path) = split_lifecycle(path)?;
         let (export, path) = split_export(path)?;
+        let is_for_schemas = path.starts_with(SCHEMA_SERVICE);
         let (target, rest) = match path.strip_prefix("/services/admin") {
             Some(rest) => (Target::Cluster(ClusterText::new(ADMIN_CLUSTER)?), split_target(rest)?.1),
+            None if is_for_schemas => split_schemas(path)?,
             None => split_target(path)?,
         };
         let rest = if rest.is_empty() { "/" } else { rest };
         let segments = segments_of(rest)?;
         let segments: Vec<&str> = segments.iter().map(AsRef::as_ref).collect();
         let mut kind = kind_of(method, &target, &segments, &query)?;
+        let is_api = matches!(kind, RequestKind::Resource(_) | RequestKind::Discovery(_) | RequestKind::OpenApi(_));
+        if is_for_schemas && !is_api && kind != RequestKind::Version {
+            return Err(ApiError::NoSuchPath);
+        }
         let mut identity = None;
         if let RequestKind::Resource(path) = &mut kind
             && let Some(colon) = path.resource.find(':')
@@ -309,7 +320,7 @@ impl Request {
             identity = Some(path.resource.split_off(colon + 1));
             path.resource.pop();
         }
-        Ok(Self { lifecycle, export, identity, target, kind, query, rest: rest.to_owned(), raw_query })
+        Ok(Self { lifecycle, export, is_for_schemas, identity, target, kind, query, rest: rest.to_owned(), raw_query })
     }
 
     /// Builds an opaque request if the path names a mounted cluster. `/access/who-can`, `/move` and `/budget` are
@@ -321,6 +332,7 @@ impl Request {
         .then(|| Self {
             lifecycle: None,
             export: None,
+            is_for_schemas: false,
             identity: None,
             target,
             kind: RequestKind::Mounted,
@@ -340,6 +352,9 @@ impl Request {
     pub fn service(&self) -> String {
         if let Some((cluster, name)) = &self.export {
             return format!("{EXPORT_SERVICE}{cluster}/{name}");
+        }
+        if let (true, Target::Cluster(consumer)) = (self.is_for_schemas, &self.target) {
+            return format!("{SCHEMA_SERVICE}{}", consumer.as_str());
         }
         self.lifecycle
             .as_ref()
@@ -379,6 +394,17 @@ fn split_export(path: &str) -> Result<(Option<ExportName>, &str), ApiError> {
         Ok((Some((cluster, name.to_owned())), rest))
     } else {
         Err(ApiError::NoSuchPath)
+    }
+}
+
+/// Takes the virtual workspace of bound schemas off the path. Its consumer is the target.
+fn split_schemas(path: &str) -> Result<(Target, &str), ApiError> {
+    let rest = path.strip_prefix(SCHEMA_SERVICE).ok_or(ApiError::NoSuchPath)?;
+    let (consumer, rest) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    let consumer = Target::Cluster(ClusterText::new(ClusterId::new(consumer).or(Err(ApiError::NoSuchPath))?.as_str())?);
+    match split_target(rest)? {
+        (named @ Target::Cluster(_), _) if named != consumer => Err(ApiError::NoSuchPath),
+        (_, rest) => Ok((consumer, rest)),
     }
 }
 

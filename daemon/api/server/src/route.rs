@@ -42,7 +42,7 @@ use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
-use hanse_api_export::maximum;
+use hanse_api_export::{bound_schemas, maximum};
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::ClientCredentials;
 use hanse_api_http::federation::locate::ClusterLocation;
@@ -75,6 +75,14 @@ pub(crate) async fn route(
     };
     let of_region;
     let cluster = match permit.target() {
+        RouteTarget::Here(located) if authenticated.request.is_for_schemas => {
+            let is_asked = |kind: &&Arc<Kind>| {
+                (&*kind.group, &*kind.version, &*kind.plural) == (&*path.group, &*path.version, &*path.resource)
+            };
+            let found = ServedKind::built_in(bound_schemas::kind().filter(is_asked).ok_or(ApiError::NoSuchPath)?);
+            let target = Target { cluster: Some(&located.cluster), found, claim: None };
+            return Box::pin(serve_here(services, admission, &mut authenticated, &target)).await;
+        }
         RouteTarget::Host if self_review::is_asked(&authenticated) => None,
         RouteTarget::Host => return Err(ApiError::NoSuchPath),
         RouteTarget::Elsewhere(located) => {

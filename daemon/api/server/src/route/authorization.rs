@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::cause::quote;
+use hanse_schema::export;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::lifecycle::Controller;
@@ -148,7 +149,10 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
         Box::pin(impersonate(services, authenticated, &located.cluster, desired)).await?;
     }
     let AuthenticatedRequest { request, user, .. } = &*authenticated;
-    if matches!(request.kind, RequestKind::Move(_)) {
+    if request.is_for_schemas {
+        let action = Action::new("get", export::GROUP, "apibindings", "");
+        services.policies.decide(&located.cluster, user, |rights| rights.expect(&action)).await?;
+    } else if matches!(request.kind, RequestKind::Move(_)) {
         Box::pin(handover::request::authorize(services, &located.cluster, request, user)).await?;
     } else if !user.is_administrator() && !is_question {
         let action = Action::of(request);

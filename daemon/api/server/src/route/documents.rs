@@ -13,6 +13,7 @@ use crate::route::forwarding::forward;
 use crate::route::provider::ProviderTarget;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
+use hanse_api_export::bound_schemas;
 use hanse_api_http::blocking;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::locate::ClusterLocation;
@@ -47,6 +48,7 @@ pub(super) async fn respond(
             schemas.clone_from(own);
             Arc::clone(catalogue)
         }
+        _ if authenticated.request.is_for_schemas => Catalogue::of_read_only(bound_schemas::PLURAL),
         (RouteTarget::Wildcard, _) => Catalogue::of_read_only("logicalclusters"),
         (RouteTarget::Here(located), _) if located.cluster.as_str() == ADMIN_CLUSTER => Catalogue::of_only("shards"),
         (RouteTarget::Here(located), _) => {

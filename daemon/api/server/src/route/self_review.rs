@@ -20,6 +20,7 @@ pub(super) fn is_asked(authenticated: &AuthenticatedRequest<'_>) -> bool {
         && request.rest == PATH
         && request.export.is_none()
         && request.lifecycle.is_none()
+        && !request.is_for_schemas
         && *credentials != ClientCredentials::Anonymous
         && matches!(impersonation::requested(headers), Ok(None))
 }

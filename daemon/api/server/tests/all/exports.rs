@@ -1,6 +1,7 @@
 //! Exports and bindings. Alice offers boats in `root:acme` (eu); bob binds them in `root:globex` (us).
 
 mod binding;
+mod bound_schemas;
 mod budgets;
 mod claims;
 mod copies;

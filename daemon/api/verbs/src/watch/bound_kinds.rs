@@ -57,7 +57,8 @@ impl BoundKinds {
     }
 }
 
-fn changes_kinds(event: &Event) -> bool {
+/// Whether an event of a binding changes its resources or their schemas.
+pub(super) fn changes_kinds(event: &Event) -> bool {
     let served = |binding: Option<&Object>| -> Option<Value> {
         parsed(&binding?.bytes()).ok()?.pointer_mut("/status/boundResources").map(Value::take)
     };

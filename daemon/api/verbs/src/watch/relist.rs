@@ -12,8 +12,10 @@ use hanse_store::object::Object;
 use hanse_store::watch_hub::Subscription;
 use hanse_store::workspace::{WORKSPACES, is_inactive};
 
+use super::bound_kinds::changes_kinds;
 use crate::selection::is_across_consumers;
 use hanse_api_context::Context;
+use hanse_api_export::bound_schemas;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Binding, EXPORT_LABEL, hashed};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -49,6 +51,10 @@ impl Relist {
             };
             let why = "a claim on workspaces may have changed";
             all.push(Self::new(call, scope(BINDINGS, call.cluster), after.min(claim.read_at), differs, why));
+        }
+        if bound_schemas::is_asked(call) {
+            let why = "the workspace may have bound other schemas";
+            all.push(Self::new(call, scope(BINDINGS, call.cluster), after, changes_kinds, why));
         }
         all
     }
