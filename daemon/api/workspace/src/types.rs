@@ -73,8 +73,8 @@ impl Inheritance {
     }
 }
 
-/// Resolves and checks the type of a new child of `parent`. Nearly every workspace has a type of `root`, so `root` is
-/// read locally, and its home is consulted only after a rejection.
+/// Resolves and checks the type of a new child of `parent`. Asks the reachable homes of the types for their changes, so
+/// that an acknowledged change counts. Reads the tree again after a rejection.
 ///
 /// # Errors
 /// 403, which does not distinguish a missing type from a forbidden one; 503 if a grant has expired with its
@@ -83,11 +83,9 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
     let name = metadata::name(object);
     let of_type = WorkspaceSpec::of(object).of_type;
     let desired = of_type.as_ref();
-    match Resolver::new(call, name, call.home.read_local(), Freshness::Local).checked(parent, desired).await {
+    match Resolver::new(call, name, call.home.read_local()).checked(parent, desired).await {
         Err(ApiError::Forbidden(..)) => {
-            Resolver::new(call, name, call.home.read_linearizable().await?, Freshness::Newest)
-                .checked(parent, desired)
-                .await
+            Resolver::new(call, name, call.home.read_linearizable().await?).checked(parent, desired).await
         }
         resolved => resolved,
     }
@@ -95,7 +93,7 @@ pub(super) async fn resolve(call: &Call<'_>, parent: &ClusterId, object: &Value)
 
 /// Resolves a type of `root`, for a workspace that the system creates.
 pub(super) async fn built_in(call: &Call<'_>, name: &str) -> Result<Inheritance, ApiError> {
-    let mut resolver = Resolver::new(call, "~", call.home.read_local(), Freshness::Local);
+    let mut resolver = Resolver::new(call, "~", call.home.read_local());
     let own = resolver.find(&root(), &PathReference { path: String::new(), name: name.to_owned() }).await?;
     Ok(Inheritance { all: resolver.extended(&own).await?, own, required_groups: None, exports: Vec::new() })
 }
@@ -105,13 +103,12 @@ struct Resolver<'a> {
     /// The workspace's name.
     name: &'a str,
     state: Arc<State>,
-    of_root: Freshness,
     policies: BTreeMap<ClusterId, LastKnown>,
 }
 
 impl<'a> Resolver<'a> {
-    fn new(call: &'a Call<'a>, name: &'a str, state: Arc<State>, of_root: Freshness) -> Self {
-        Self { call, name, state, of_root, policies: BTreeMap::new() }
+    fn new(call: &'a Call<'a>, name: &'a str, state: Arc<State>) -> Self {
+        Self { call, name, state, policies: BTreeMap::new() }
     }
 
     async fn checked(mut self, parent: &ClusterId, desired: Option<&PathReference>) -> Result<Inheritance, ApiError> {
@@ -140,8 +137,8 @@ impl<'a> Resolver<'a> {
         if let Some(known) = self.policies.get(cluster) {
             return Ok(known.clone());
         }
-        let freshness = if cluster.as_str() == ROOT { self.of_root } else { Freshness::Newest };
-        let known = Box::pin(self.call.services.policies.last_known(cluster, self.call.user, freshness)).await?;
+        let known =
+            Box::pin(self.call.services.policies.last_known(cluster, self.call.user, Freshness::Newest)).await?;
         self.policies.insert(cluster.clone(), known.clone());
         Ok(known)
     }

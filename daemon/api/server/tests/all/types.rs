@@ -42,6 +42,18 @@ async fn the_built_in_types_are_objects_of_root_that_an_administrator_can_change
 }
 
 #[tokio::test]
+async fn a_changed_type_of_root_counts_at_once_in_another_region() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    eu.post(TYPES, &named("shop")).await.expect(201);
+    publish(&all).await;
+    eu.merge(&format!("{TYPES}/shop"), &json!({"spec": {"initializer": true}})).await.expect(200);
+    let new = json!({"metadata": {"name": "new"}, "spec": {"type": {"name": "shop", "path": "root"}}});
+    let made = us.post(&format!("{SHOP}{WORKSPACES}"), &new).await.expect(201);
+    assert_eq!(made["status"]["initializers"], json!(["root:shop"]));
+}
+
+#[tokio::test]
 async fn a_wrong_type_is_refused() {
     let all = tenants().await;
     let table = [
