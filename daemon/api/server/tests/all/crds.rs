@@ -54,6 +54,20 @@ async fn defined() -> Region {
 }
 
 #[tokio::test]
+async fn a_workspace_defines_the_kinds_of_kubernetes_groups_without_a_dot() {
+    let region = region();
+    for (group, status) in [("batch", 201), ("example", 422)] {
+        let mut crd = crd("v1");
+        (crd["metadata"]["name"], crd["spec"]["group"]) = (json!(format!("crontabs.{group}")), json!(group));
+        region.post(CRDS, &crd).await.expect(status);
+    }
+    let object = json!({"apiVersion": "batch/v1", "kind": "CronTab", "metadata": {"name": "c"}});
+    region.post("/apis/batch/v1/namespaces/default/crontabs", &object).await.expect(201);
+    assert_eq!(region.get("/apis/batch/v2/crontabs").await.expect(200)["items"][0]["apiVersion"], "batch/v2");
+    assert_eq!(region.get("/apis/batch").await.expect(200)["name"], "batch");
+}
+
+#[tokio::test]
 async fn a_scale_is_written_at_a_revision_only_where_it_names_one() {
     let region = defined().await;
     let path = format!("{V1}/c/scale");

@@ -11,6 +11,9 @@ use crate::structural::path::Path;
 use crate::structural::props::Props;
 use crate::structural::words::{Findings, about};
 
+/// Kubernetes' own groups without a dot. As in kcp, a workspace can define their kinds.
+const GROUPS_WITHOUT_DOT: [&str; 5] = ["apps", "autoscaling", "batch", "extensions", "policy"];
+
 /// Validates `spec`.
 pub(super) fn validate(view: &View<'_>, leave: &Leave, findings: &mut Findings) {
     let root = Path::at("spec");
@@ -59,7 +62,7 @@ fn group(group: &str, findings: &mut Findings) {
         findings.add(|| Cause::required(FIELD, ""));
     } else if !complaints.is_empty() {
         findings.add(|| Cause::invalid(FIELD, group, complaints.join(",")));
-    } else if !group.contains('.') {
+    } else if !group.contains('.') && !GROUPS_WITHOUT_DOT.contains(&group) {
         findings.add(|| Cause::invalid(FIELD, group, "should be a domain with at least one dot"));
     }
 }
