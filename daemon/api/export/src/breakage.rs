@@ -1,10 +1,13 @@
 //! Finds the stored objects that a new schema would break, here and in the other regions.
 
+use std::sync::Arc;
+
 use futures_util::future::join_all;
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::crd::compile::Crd;
 use hanse_schema::export::{BINDINGS, change, provider_of};
-use hanse_schema::value::text;
+use hanse_schema::kind::Kind;
+use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use hanse_store::transit::Phase;
 use serde_json::{Value, json};
@@ -19,11 +22,21 @@ use hanse_api_publication::excerpt::scope;
 pub const TARGET: &str = "/exports/v1/broken";
 /// The maximum number of objects that one region reports.
 const NAMED_MAX: usize = 10;
+/// The maximum number of invalid objects that the response to a write names for one schema.
+const WARNINGS_MAX: usize = 10;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// The first objects of the export's consumers in this group that the CRD `spec` would break, each with the reason.
-/// Includes consumers on their way from or to it. Skips objects that were written and bound at or before revision
-/// `after`.
+/// The first objects of an export's consumers that a CRD does not fit, each with the reason.
+#[derive(Default)]
+struct Misfits {
+    /// They would lose data. The CRD must wait for them.
+    broken: Vec<String>,
+    /// They would only be invalid. Validation ratchets, so they stay usable.
+    invalid: Vec<String>,
+}
+
+/// The first objects of the export's consumers in this group that the CRD `spec` would break. Skips objects that were
+/// written and bound at or before revision `after`.
 pub(super) async fn here(
     services: &Services,
     state: &State,
@@ -31,9 +44,28 @@ pub(super) async fn here(
     spec: &Value,
     after: Revision,
 ) -> Vec<String> {
-    let (all, mut broken) = (scope(text(&spec["boundAs"]), None), Vec::new());
+    find(services, state, (export, spec), after, change::breaks).await
+}
+
+async fn misfits(services: &Services, state: &State, export: &str, spec: &Value) -> Misfits {
+    let broken = here(services, state, export, spec, Revision::default()).await;
+    if !broken.is_empty() {
+        return Misfits { broken, invalid: Vec::new() };
+    }
+    Misfits { broken, invalid: find(services, state, (export, spec), Revision::default(), change::invalidates).await }
+}
+
+/// The first objects for which `check` gives a reason. Includes consumers on their way from or to this group.
+async fn find(
+    services: &Services,
+    state: &State,
+    (export, spec): (&str, &Value),
+    after: Revision,
+    check: fn(&[Arc<Kind>], &Value) -> Option<String>,
+) -> Vec<String> {
+    let (all, mut found) = (scope(text(&spec["boundAs"]), None), Vec::new());
     if state.count(&all) == 0 {
-        return broken;
+        return found;
     }
     let kinds = Crd::compile(spec).map(|crd| crd.kinds()).unwrap_or_default();
     for (key, object) in state.list(&all, None) {
@@ -43,21 +75,21 @@ pub(super) async fn here(
         if !(is_new && (services.crds.binds(state, &cluster, &all.resource, export) || may_bind())) {
             continue;
         }
-        if let Some(why) = change::breaks(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
+        if let Some(why) = check(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
             let place = state.tree().path(&cluster).unwrap_or_else(|| key.cluster_str().to_owned());
             let name = [key.namespace(), key.name()].join("/");
-            broken.push(format!("{} in {place}: {why:.300}", name.trim_start_matches('/')));
+            found.push(format!("{} in {place}: {why:.300}", name.trim_start_matches('/')));
         }
-        if broken.len() == NAMED_MAX {
+        if found.len() == NAMED_MAX {
             break;
         }
         tokio::task::coop::consume_budget().await;
     }
-    broken
+    found
 }
 
-/// Like [`here`], in all regions. A region that does not respond runs the check itself before it adopts the export's
-/// change.
+/// Like [`here`], in all regions. Adds a warning for each object that would be invalid. A region that does not respond
+/// runs the check itself before it adopts the export's change.
 pub(super) async fn everywhere(
     services: &Services,
     state: &State,
@@ -66,33 +98,41 @@ pub(super) async fn everywhere(
     warnings: &mut Vec<String>,
 ) -> Vec<String> {
     let others: Vec<_> = services.federation.regions().into_iter().filter(|region| !region.local).collect();
-    let question = json!({"export": export, "spec": spec}).to_string();
+    let question = json!({"export": export, "spec": spec, "ratchets": true}).to_string();
     let asking = join_all(others.iter().map(|region| ask(services, &region.group, &question)));
-    let (responses, mut broken) = tokio::join!(asking, here(services, state, export, spec, Revision::default()));
+    let (responses, mut all) = tokio::join!(asking, misfits(services, state, export, spec));
     for (region, response) in others.iter().zip(responses) {
         match response {
-            Some(named) => broken.extend(named.into_iter().take(NAMED_MAX)),
+            Some(theirs) => {
+                all.broken.extend(theirs.broken);
+                all.invalid.extend(theirs.invalid);
+            }
             None => warnings.push(format!(
                 "region {} gave no answer: it keeps the old schema if the new one breaks its objects",
                 region.region
             )),
         }
     }
-    broken
+    if all.broken.is_empty() {
+        warnings.extend(all.invalid.iter().take(WARNINGS_MAX).map(|object| format!("no longer valid: {object}")));
+    }
+    all.broken
 }
 
 /// Handles another region's check. Serves only the provider's home, because the reasons reveal the content of objects.
 pub async fn respond(services: &Services, from: &GroupId, question: &[u8]) -> ForwardedResponse {
     let question = parsed(question).unwrap_or_default();
     let provider = provider_of(text(&question["spec"]["boundAs"])).and_then(|cluster| ClusterId::new(cluster).ok());
-    let (status, broken) = match services.federation.local().read_linearizable().await {
+    let (status, Misfits { broken, invalid }) = match services.federation.local().read_linearizable().await {
         Ok(state) if provider.is_some_and(|cluster| state.home_of(&cluster) == Some(from)) => {
-            (200, here(services, &state, text(&question["export"]), &question["spec"], Revision::default()).await)
+            (200, misfits(services, &state, text(&question["export"]), &question["spec"]).await)
         }
-        Ok(_) => (403, Vec::new()),
-        Err(_) => (503, Vec::new()),
+        Ok(_) => (403, Misfits::default()),
+        Err(_) => (503, Misfits::default()),
     };
-    ForwardedResponse { status, headers: Vec::new(), body: Body::whole(json!(broken).to_string().into()) }
+    // Version 0.2.0 sends and expects one list.
+    let body = if question["ratchets"] == true { json!({"broken": broken, "invalid": invalid}) } else { json!(broken) };
+    ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body.to_string().into()) }
 }
 
 /// Whether the group holds objects of a logical cluster that it may come to serve, and cannot see its bindings.
@@ -100,7 +140,9 @@ pub(super) fn is_under_way(phase: &Phase) -> bool {
     matches!(phase, Phase::Receiving { .. } | Phase::Received | Phase::Left)
 }
 
-async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Vec<String>> {
+async fn ask(services: &Services, group: &GroupId, question: &str) -> Option<Misfits> {
     let request = ForwardedRequest::internal(TARGET, question.to_owned());
-    services.federation.forward(group, request).await.ok()?.json(RESPONSE_BYTES_MAX).await
+    let body: Value = services.federation.forward(group, request).await.ok()?.json(RESPONSE_BYTES_MAX).await?;
+    let named = |list: &Value| items(list).iter().take(NAMED_MAX).map(|object| text(object).to_owned()).collect();
+    Some(Misfits { broken: named(body.get("broken").unwrap_or(&body)), invalid: named(&body["invalid"]) })
 }

@@ -9,7 +9,20 @@ use crate::kind::Kind;
 use crate::structural::{decode, object};
 use crate::value::text;
 
-/// Returns the reason that a new CRD would break the object, if any. `kinds` are the kinds that the CRD serves.
+/// Returns the reason that the object would be invalid by a new CRD, if any. It could still be read, and updated where
+/// that leaves its invalid fields alone. `kinds` are the kinds that the CRD serves.
+#[must_use]
+pub fn invalidates(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
+    let kind = kinds.first()?;
+    let version = kind.custom()?.version(text(&stored["apiVersion"]))?;
+    let mut read = stored.clone();
+    decode::restore(&mut read, &version.schema);
+    read["apiVersion"] = kind.api_version().into();
+    let causes = object::create(kind, &version.schema, &read);
+    (!causes.is_empty()).then(|| aggregate(&causes))
+}
+
+/// Returns the reason that a new CRD would lose the object or one of its fields, if any.
 #[must_use]
 pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
     let Some((kind, custom)) = kinds.first().and_then(|kind| Some((kind, kind.custom()?))) else {
@@ -24,12 +37,6 @@ pub fn breaks(kinds: &[Arc<Kind>], stored: &Value) -> Option<String> {
     decode::restore(&mut read, &version.schema);
     if let Some(field) = lost(stored, &read) {
         return Some(format!("{field} would be dropped"));
-    }
-    let mut checked = read.clone();
-    checked["apiVersion"] = kind.api_version().into();
-    let causes = object::create(kind, &version.schema, &checked);
-    if !causes.is_empty() {
-        return Some(aggregate(&causes));
     }
     if custom.conversion.is_some() {
         return None;

@@ -60,7 +60,6 @@ async fn a_schema_that_would_break_objects_is_refused_with_their_names() {
         ("b", "/spec/versions/0/name", json!("v2"), "it is stored in sea.example.com/v1"),
         ("c", "/spec/scope", json!("Cluster"), "its kind or scope"),
         ("d", fields, json!({"crew": {"type": "integer"}}), ".spec.port would be dropped"),
-        ("e", &format!("{fields}/port"), json!({"type": "string", "maxLength": 3}), "spec.port: Too long"),
     ] {
         let mut next = schema(prefix, "Boat");
         *next.pointer_mut(place).unwrap() = value;
@@ -88,6 +87,26 @@ async fn a_schema_that_would_break_objects_is_refused_with_their_names() {
     tokio::time::advance(std::time::Duration::from_secs(2)).await;
     rest(&all).await;
     assert_eq!(says(&all[1].binding("boats").await, "BindingUpToDate"), "True");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stricter_schema_ratchets_and_names_the_objects_that_are_no_longer_valid() {
+    let all = bound(&Value::Null).await;
+    let mut next = schema("b", "Boat");
+    next["spec"]["versions"][0]["schema"]["properties"]["spec"]["properties"]["port"]["maxLength"] = 3.into();
+    all[0].define(ACME, &next).await;
+    let changed = all[0].merge(&format!("{ACME}{EXPORTS}/boats"), &export_of("boats", &["b.boats"])).await;
+    changed.expect(200);
+    let warning = changed.header("warning");
+    assert!(warning.contains("no longer valid: default/cog in root:globex: spec.port: Too long"), "{warning}");
+    rest(&all).await;
+    let (us, cog) = (&all[1], format!("{GLOBEX}{BOATS}/cog"));
+    assert_eq!(says(&us.binding("boats").await, "BindingUpToDate"), "True");
+    us.post(&format!("{GLOBEX}{BOATS}"), &boat("hulk")).await.failure(422);
+    assert_eq!(us.merge(&cog, &json!({"spec": {"crew": 5}})).await.expect(200)["spec"]["port"], "Riga");
+    us.merge(&format!("{cog}/status"), &json!({"status": {"crew": 5}})).await.expect(200);
+    us.merge(&cog, &json!({"spec": {"port": "Visby"}})).await.failure(422);
+    us.merge(&cog, &json!({"spec": {"port": "Ulm"}})).await.expect(200);
 }
 
 #[tokio::test(start_paused = true)]
