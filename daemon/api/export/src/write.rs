@@ -152,6 +152,8 @@ async fn own_kind(
         object["status"]["apiExportClusterName"] = provider.as_str().into();
     } else if old.is_null() && storage == SLICES {
         may_bind(context, cluster, object, &object["spec"]["export"]).await?;
+    } else if storage == SLICES {
+        expect_same_provider(&*context.home.read_linearizable().await?, cluster, object, old)?;
     } else if storage == BINDINGS
         && let Some(offer) = Offer::named(services, &context.home.read_local(), &bound_export(old))
     {
@@ -225,6 +227,18 @@ async fn may_bind(
             .ok_or_else(refused)?;
     }
     Ok(provider)
+}
+
+/// Checks that a slice whose path is added or removed still names an export of the same workspace.
+fn expect_same_provider(state: &State, cluster: &ClusterId, slice: &Value, old: &Value) -> Result<(), ApiError> {
+    let named = |slice: &Value| PathReference::of(&reference::as_pinned(state, slice)["spec"]["export"]);
+    let (new, old) = (named(slice), named(old));
+    if new.path == old.path || provider(state, cluster, &new) == provider(state, cluster, &old) {
+        return Ok(());
+    }
+    let why = "APIExport reference must not be changed";
+    let cause = Cause::invalid_value("spec.export", slice["spec"].get("export"), why);
+    Err(ApiError::invalid(GROUP, "APIExportEndpointSlice", metadata::name(slice), vec![cause]))
 }
 
 /// Checks a changed declaration of what the default roles may do. An unchanged one may name resources that have left.

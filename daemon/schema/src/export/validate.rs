@@ -111,7 +111,10 @@ pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 pub(crate) fn slice_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
-    causes.extend(same_export("spec.export", &object["spec"]["export"], &old["spec"]["export"]));
+    // kcp writes the path into an export's own slice, so manifests have it. The write path checks where it leads.
+    let (new, old) = (&object["spec"]["export"], &old["spec"]["export"]);
+    let is_spelt_anew = new["name"] == old["name"] && [new, old].iter().any(|one| text(&one["path"]).is_empty());
+    causes.extend(same_export("spec.export", new, old).filter(|_| !is_spelt_anew));
 }
 
 /// A Partition or a PartitionSet.

@@ -103,3 +103,18 @@ async fn an_endpoint_slice_keeps_its_export() {
         "{after}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_slice_of_an_export_takes_its_own_path_and_no_other() {
+    let all = offered(&Value::Null).await;
+    rest(&all).await;
+    let slice = format!("{ACME}{V1}/apiexportendpointslices/boats");
+    let endpoints = all[0].get(&slice).await.expect(200)["status"]["endpoints"].take();
+    let with = |path: Value| json!({"spec": {"export": {"path": path}}});
+    for (path, status) in
+        [(json!("root:globex"), 422), (json!("root:none"), 422), (json!("root:acme"), 200), (Value::Null, 200)]
+    {
+        all[0].merge(&slice, &with(path)).await.expect(status);
+        assert_eq!(all[0].get(&slice).await.expect(200)["status"]["endpoints"], endpoints);
+    }
+}
