@@ -69,6 +69,9 @@ pub async fn complete(
         settled.conditions.extend(own.conditions);
         (settled.operations, settled.lock) = (own.operations, own.lock);
     } else if [SCHEMAS, CONVERSIONS].contains(&&*storage) {
+        if old.is_null() {
+            expect_callable(object)?;
+        }
         Box::pin(check_in_use(context, cluster, &*object, old, warnings)).await?;
     }
     Ok(())
@@ -239,6 +242,18 @@ fn expect_same_provider(state: &State, cluster: &ClusterId, slice: &Value, old: 
     let why = "APIExport reference must not be changed";
     let cause = Cause::invalid_value("spec.export", slice["spec"].get("export"), why);
     Err(ApiError::invalid(GROUP, "APIExportEndpointSlice", metadata::name(slice), vec![cause]))
+}
+
+/// Refuses a new schema whose conversion webhook is a Service. Only its consumers would get the error otherwise.
+fn expect_callable(schema: &Value) -> Result<(), ApiError> {
+    let conversion = &schema["spec"]["conversion"];
+    if conversion["strategy"] != "Webhook" || !text(&conversion["webhook"]["clientConfig"]["url"]).is_empty() {
+        return Ok(());
+    }
+    let why =
+        "a workspace has no Services: give a URL that every region reaches, or strategy: None and an APIConversion";
+    let cause = Cause::required("spec.conversion.webhook.clientConfig.url", why);
+    Err(ApiError::invalid(GROUP, "APIResourceSchema", metadata::name(schema), vec![cause]))
 }
 
 /// Checks a changed declaration of what the default roles may do. An unchanged one may name resources that have left.

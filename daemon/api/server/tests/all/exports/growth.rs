@@ -228,3 +228,14 @@ async fn a_write_waits_for_a_switch_and_goes_on_with_the_new_schema() {
     let ((), cog) = tokio::join!(us.reconcile(), write);
     assert_eq!((&cog["spec"], begun.elapsed().as_secs()), (&json!({}), 0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_schema_that_converts_by_a_service_is_refused_to_its_provider() {
+    let all = tenants().await;
+    let mut next = schema("a", "Boat");
+    let service = json!({"service": {"name": "hook", "namespace": "default"}});
+    next["spec"]["conversion"] =
+        json!({"strategy": "Webhook", "webhook": {"clientConfig": service, "conversionReviewVersions": ["v1"]}});
+    let message = all[0].post(&format!("{ACME}{V1}/apiresourceschemas"), &next).await.failure(422);
+    assert!(message.contains("give a URL that every region reaches"), "{message}");
+}
