@@ -73,15 +73,10 @@ fn of_migration(context: &Context<'_>, object: &Value) -> Result<(), ApiError> {
 }
 
 fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
-    let fixed = [
-        "/spec/baseURL",
-        "/spec/externalURL",
-        "/spec/virtualWorkspaceURL",
-        "/metadata/labels",
-        "/metadata/ownerReferences",
-    ];
+    let fixed = ["/spec/baseURL", "/spec/externalURL", "/spec/virtualWorkspaceURL", "/metadata/ownerReferences"];
     if context.subresource != Subresource::Object
         || fixed.iter().any(|field| object.pointer(field) != old.pointer(field))
+        || shard::DERIVED_LABELS.iter().any(|key| metadata::label(object, key) != metadata::label(old, key))
         || [SITES, FORMAT, SETTINGS, MEMORY_RESERVE]
             .iter()
             .any(|key| metadata::annotation(object, key) != metadata::annotation(old, key))
@@ -89,7 +84,10 @@ fn of_shard(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), Ap
         return Err(forbidden(
             context,
             object,
-            format!("only the annotation {CORDON} and spec.resourceLimits can be changed"),
+            format!(
+                "only spec.resourceLimits, the annotation {CORDON} and labels other than {} can be changed",
+                shard::DERIVED_LABELS.join(", ")
+            ),
         ));
     }
     for limit in ["soft", "hard"] {

@@ -27,6 +27,9 @@ pub const SETTINGS: &str = "hanse.dev/settings";
 /// Annotation of a Shard while a daemon of the region is short of memory: the bytes by which its state may still grow.
 pub const MEMORY_RESERVE: &str = "hanse.dev/memory-reserve";
 
+/// The labels of a Shard that its region derives. Administrators set all others.
+pub const DERIVED_LABELS: [&str; 4] = ["name", "region", "standby", "survives"];
+
 /// A region's capacity for a new workspace, best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Capacity {
@@ -67,6 +70,13 @@ pub fn get(state: &State, name: &str) -> Option<Value> {
 
 fn stored(state: &State, name: &str) -> Option<Bytes> {
     Some(state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes())
+}
+
+/// The labels that administrators have given a Shard.
+pub fn given_labels(shard: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let all = metadata::labels(shard).into_iter().flatten();
+    all.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+        .filter(|(key, _)| !DERIVED_LABELS.contains(key))
 }
 
 /// The number of workspaces whose home is this group, excluding `root`.

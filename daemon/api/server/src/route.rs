@@ -90,12 +90,9 @@ pub(crate) async fn route(
         }
         RouteTarget::Wildcard => None,
         RouteTarget::Here(located) if shard::is_shards(path) && located.cluster.as_str() == ROOT => {
-            if !path.verb.reads() {
+            if !path.verb.reads() && !authenticated.user.is_administrator() {
                 let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
-                return Err(ApiError::forbidden(
-                    subject,
-                    "the Shards in root are copies: write them at /services/admin",
-                ));
+                return Err(ApiError::forbidden(subject, "only administrators write Shards"));
             }
             of_region = shard::cluster();
             Some(&of_region)

@@ -1,4 +1,4 @@
-//! Writes of Shards, which cordon a region or set its limits. A write to a copy waits until the copy is current, and
+//! Writes of Shards, which label a region, cordon it or set its limits. A write to a copy waits until the copy is current, and
 //! runs on it as a dry run. The resulting change goes to the owner as a merge patch.
 
 use bytes::Bytes;
@@ -101,6 +101,11 @@ fn changes(old: &Value, new: &Value) -> Value {
     let mut patch = json!({});
     if metadata::annotation(old, CORDON) != metadata::annotation(new, CORDON) {
         patch["metadata"]["annotations"][CORDON] = metadata::annotation(new, CORDON).into();
+    }
+    for (key, _) in shard::given_labels(old).chain(shard::given_labels(new)) {
+        if metadata::label(old, key) != metadata::label(new, key) {
+            patch["metadata"]["labels"][key] = metadata::label(new, key).into();
+        }
     }
     for limit in ["soft", "hard"] {
         let [old, new] = [old, new].map(|shard| &shard["spec"]["resourceLimits"][limit]["workspaces"]);

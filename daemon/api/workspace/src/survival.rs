@@ -24,7 +24,9 @@ pub fn region_labels(state: &State, group: &GroupId) -> BTreeMap<String, String>
     let stored = Key::new(SHARDS, &shard::cluster(), "", group.as_str()).ok().and_then(|key| state.get(&key));
     let survival = from_labels(|key| stored.and_then(|stored| stored.label(key)));
     let names = [("name", group.as_str()), ("region", group.as_str())];
-    let all = names.into_iter().chain(labels(survival).iter().copied());
+    let given = stored.into_iter().flat_map(|stored| stored.labels()).map(|(key, value)| (&**key, &**value));
+    let given = given.filter(|(key, _)| !shard::DERIVED_LABELS.contains(key));
+    let all = given.chain(names).chain(labels(survival).iter().copied());
     all.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 

@@ -261,6 +261,10 @@ fn shards(state: &State, now: &str, settings: Option<&Settings>) -> Vec<Value> {
                 set_annotation(&mut copy, key, text);
             }
         }
+        if let Some(Value::Object(labels)) = copy.pointer_mut("/metadata/labels") {
+            labels.retain(|key, _| shard::DERIVED_LABELS.contains(&key.as_str()));
+        }
+        shard::given_labels(original).for_each(|(key, value)| set_label(&mut copy, key, value));
         survival::describe_copy(&mut copy, original);
         profile::describe_copy(&mut copy, original);
         (copy["spec"], copy["status"]) = (original["spec"].clone(), original["status"].clone());

@@ -59,7 +59,8 @@ async fn cordons_and_limits_are_set_in_any_region_and_steer_new_workspaces() {
     let (eu, us) = (&all[0], &all[1]);
     settle(&all).await;
     let cordon = |value: Value| json!({"metadata": {"annotations": {CORDON: value}}});
-    eu.merge(&format!("{SHARDS}/eu"), &cordon("true".into())).await.expect(403);
+    eu.grant("", "alice", "cluster-admin").await;
+    eu.by("alice", &format!("PATCH {SHARDS}/eu"), &cordon("true".into())).await.expect(403);
     eu.merge(&format!("{ADMIN}/us"), &json!({"spec": {"baseURL": "https://x"}})).await.expect(403);
     eu.merge(&format!("{ADMIN}/us"), &json!({"spec": {"resourceLimits": {"hard": {"pods": 1}}}})).await.expect(422);
 
@@ -78,6 +79,28 @@ async fn cordons_and_limits_are_set_in_any_region_and_steer_new_workspaces() {
     assert_eq!(placed(us, json!({})).await, "eu");
     assert_eq!(placed(us, json!({"region": "us"})).await, "us");
     assert!(placed(us, json!({"region": "us"})).await.contains("has reached its limit"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_label_of_a_shard_chooses_regions_for_workspaces_and_partitions() {
+    let all = tenants().await;
+    let (eu, us) = (&all[0], &all[1]);
+    settle(&all).await;
+    let label = async |name: &str, value: Value| {
+        let (path, patch) = (format!("{SHARDS}/{name}"), json!({"metadata": {"labels": {"example.com/tier": value}}}));
+        tokio::join!(eu.merge(&path, &patch), settle(&all)).0.expect(200);
+        settle(&all).await;
+    };
+    label("us", "gold".into()).await;
+    label("root", "tin".into()).await;
+    assert_eq!(placed(us, json!({"example.com/tier": "gold"})).await, "us");
+    assert_eq!(placed(us, json!({"example.com/tier": "tin"})).await, "eu");
+    let set = json!({"metadata": {"name": "tiers"}, "spec": {"dimensions": ["example.com/tier"]}});
+    let made = eu.post(&format!("{ACME}/apis/topology.kcp.io/v1alpha1/partitionsets"), &set).await.expect(201);
+    assert_eq!(made["status"]["count"], 2);
+    label("us", Value::Null).await;
+    assert!(placed(eu, json!({"example.com/tier": "gold"})).await.contains("no region matches"));
+    eu.merge(&format!("{SHARDS}/us"), &json!({"metadata": {"labels": {"region": "eu"}}})).await.expect(403);
 }
 
 #[tokio::test(start_paused = true)]
