@@ -40,6 +40,10 @@ fn without_addresses(mut object: Value) -> Value {
             fields.remove("URL");
         }
     }
+    // Every region adds this to the Workspaces that it shows, and older versions did not.
+    if let Some(annotations) = object["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
+        annotations.remove("internal.tenancy.kcp.io/shard");
+    }
     // The list says them for its items.
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|name, _| name != "kind" && name != "apiVersion");

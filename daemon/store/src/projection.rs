@@ -12,7 +12,7 @@ use crate::format;
 use crate::key::Key;
 use crate::object::{Draft, Object};
 use crate::state::State;
-use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render};
+use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render, shard};
 
 impl State {
     /// Updates the Workspace objects of these nodes to match the tree. An object whose bytes stay the same gets no
@@ -88,15 +88,22 @@ impl State {
     /// differently today: whether a write causes an event must not depend on whether a replica loaded a snapshot or
     /// replayed the log.
     pub(crate) fn complete_workspaces(&mut self) {
+        let owner_of_root = self.owner_of_root().map(ToString::to_string);
         for key in self.shown.values() {
             let Some(old) = self.objects.get(key) else { continue };
-            if let Some(new) = completed(old)
+            if let Some(new) = completed(old, owner_of_root.as_deref())
                 .and_then(|draft| Object::announced(draft, old.revision(), EventKind::Added, &self.pool, key))
             {
                 self.content.change(key, old.size(), new.size(), new.revision());
                 self.objects.insert(key.clone(), Arc::new(new));
             }
         }
+    }
+
+    /// Whether a version without the shard's hash has rendered the Workspaces. One of them stands for all.
+    pub(crate) fn lacks_shard_hashes(&self) -> bool {
+        let first = self.shown.values().next().and_then(|key| self.objects.get(key));
+        first.is_some_and(|object| memchr::memmem::find(&object.bytes(), shard::SHARD_HASH.as_bytes()).is_none())
     }
 
     /// Whether the deletion of a workspace has started or finished, as far as this group knows.
@@ -143,6 +150,7 @@ impl State {
             parent,
             name: &node.name,
             owner: node.owner.as_str(),
+            has_root: self.owner_of_root() == Some(&node.owner),
             region: self.region_of(&node.owner),
             url: format!("{base}/clusters/{path}"),
             conflict: node.conflict.then(|| (&*node.claimed_name, self.tree.child(parent, &node.claimed_name))),

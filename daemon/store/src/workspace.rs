@@ -4,6 +4,8 @@
 //! A row may come from another region, which may be faulty or hostile. One object that typed clients cannot decode
 //! would break their whole list, so fields that do not match the shape of a Workspace are dropped.
 
+pub mod shard;
+
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use serde_json::{Map, Value, json};
@@ -24,6 +26,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) name: &'a str,
     /// Name of the group that is its home.
     pub(crate) owner: &'a str,
+    /// Whether that group is the home of `root`, too.
+    pub(crate) has_root: bool,
     /// Name of the owner's region.
     pub(crate) region: &'a str,
     /// The URL at which this region's clients reach it.
@@ -47,7 +51,7 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     metadata.entry("uid").or_insert_with(|| facts.id.as_str().into());
     let mut annotations = taken(&mut metadata, "annotations");
     annotations.insert("kcp.io/cluster".into(), facts.parent.as_str().into());
-    annotations.insert("core.kcp.io/shard".into(), facts.owner.into());
+    shard::annotate(&mut annotations, &spec, facts.owner, facts.has_root);
     metadata.insert("annotations".into(), annotations.into());
     let mut label_map = taken(&mut metadata, "labels");
     label_map.insert("region".into(), facts.region.into());
@@ -70,14 +74,17 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     Draft { bytes, revision_at, labels, deleting, ..Draft::default() }
 }
 
-/// Adds the implied conditions to a Workspace object that an older version rendered without them. `None` for bytes that
-/// no version has rendered.
-pub(crate) fn completed(object: &Object) -> Option<Draft> {
+/// Adds the implied conditions and the shard's hash to a Workspace object that an older version rendered without them.
+/// `None` for bytes that no version has rendered.
+pub(crate) fn completed(object: &Object, owner_of_root: Option<&str>) -> Option<Draft> {
     let mut value = serde_json::from_slice(&object.bytes()).ok()?;
     let mut metadata = taken(&mut value, "metadata");
     let spec = taken(&mut value, "spec");
     let mut status = taken(&mut value, "status");
     metadata.shift_remove("resourceVersion");
+    let annotations = metadata.get_mut("annotations")?.as_object_mut()?;
+    let owner = annotations.get(shard::SHARD_NAME)?.as_str()?.to_owned();
+    shard::annotate(annotations, &spec, &owner, owner_of_root == Some(owner.as_str()));
     let created = created(&metadata);
     // The conflict condition comes last, as in `render`.
     let conflict = taken_conflict(&mut status);
@@ -397,6 +404,7 @@ mod tests {
             parent: &parent,
             name: "org",
             owner: "eu",
+            has_root: true,
             region: "eu",
             url: "https://127.0.0.1:6443/clusters/root:org".into(),
             conflict: conflict.map(|name| (name, Some(&winner))),
@@ -429,10 +437,11 @@ mod tests {
             |name: &str| format!(r#",{{"type":"{name}","status":"True","lastTransitionTime":"1970-01-01T00:00:00Z"}}"#);
         let text = String::from_utf8(draft.bytes.to_vec()).unwrap();
         let older = text.replace(&implied("WorkspaceScheduled"), "").replace(&implied("WorkspaceInitialized"), "");
-        assert!(older.len() + 100 < text.len());
+        let older = older.replace(r#","internal.tenancy.kcp.io/shard":"v5128t85""#, "");
+        assert!(older.len() + 200 < text.len());
         // The winner of its name was another one then, which is not put right here.
         let with = |text: String| Draft { bytes: text.replace("winner", "earlier").into(), ..draft.clone() };
-        assert_eq!(completed(&Object::new(&with(older), Revision(42)).unwrap()), Some(with(text)));
+        assert_eq!(completed(&Object::new(&with(older), Revision(42)).unwrap(), Some("eu")), Some(with(text)));
     }
 
     #[test]
@@ -449,7 +458,8 @@ mod tests {
             "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace",
             "metadata": {"name": "org", "resourceVersion": "42", "uid": "u", "creationTimestamp": "2026-01-01T00:00:00Z",
                 "labels": {"z": "1", "a": "2", "region": "eu", "tenancy.kcp.io/phase": "Ready"}, "generation": 3,
-                "annotations": {"k": "v", "kcp.io/cluster": "root", "core.kcp.io/shard": "eu"}},
+                "annotations": {"k": "v", "kcp.io/cluster": "root", "core.kcp.io/shard": "eu",
+                    "internal.tenancy.kcp.io/shard": "v5128t85"}},
             "spec": {"type": {"name": "universal", "path": "root"}, "cluster": "abc",
                 "URL": "https://127.0.0.1:6443/clusters/root:org"},
             "status": {"phase": "Ready", "conditions": [

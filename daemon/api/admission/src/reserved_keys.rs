@@ -28,11 +28,12 @@ fn is_among(key: &str, entries: &[&str]) -> bool {
 }
 
 /// Keys that only this server sets.
-const OF_HANSE: [&str; 9] = [
+const OF_HANSE: [&str; 10] = [
     "core.kcp.io/shard",
     "core.kcp.io/shard-representation",
     "initializer.internal.kcp.io/",
     "internal.tenancy.kcp.io/cluster",
+    "internal.tenancy.kcp.io/shard",
     "internal.tenancy.kcp.io/type",
     "internal.tenancy.kcp.io/type-cluster",
     "tenancy.kcp.io/phase",
@@ -40,7 +41,7 @@ const OF_HANSE: [&str; 9] = [
     "terminator.internal.kcp.io/",
 ];
 /// Further keys that kcp's server reads or writes (its `pkg`, `config/helpers` and `sdk/apis`). kcp's clients trust them.
-const OF_KCP: [&str; 23] = [
+const OF_KCP: [&str; 22] = [
     "apis.kcp.io/bound-crd",
     "apis.kcp.io/identity",
     "apis.kcp.io/schema-cluster",
@@ -61,7 +62,6 @@ const OF_KCP: [&str; 23] = [
     "internal.kcp.io/migrating",
     "internal.kcp.io/replicate",
     "internal.kcp.io/validate-name",
-    "internal.tenancy.kcp.io/shard",
     "kcp.io/shard",
     "shardpaths.kcp.io/rejected",
 ];

@@ -5,12 +5,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::txn::{self, Outcome, Precondition, Refusal, Txn};
+use hanse_store::workspace::shard::{SHARD_HASH, SHARD_NAME};
 use http::StatusCode;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use http_body_util::BodyExt;
@@ -87,7 +88,7 @@ pub(crate) async fn change(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) ->
     {
         may_set_system_fields(call, &desired.object, Some(&found.object))?;
     }
-    let (body, dry_run) = (for_owner(&body, call.path.verb), intent.options.dry_run);
+    let (body, dry_run) = (for_owner(&body, call.path.verb, &found.row.owner), intent.options.dry_run);
     let outbound = Outbound { method, rest: &sender.request.rest, version, body, dry_run };
     elsewhere(call, sender, &form, &key, &found.row, outbound).await
 }
@@ -183,6 +184,11 @@ fn adopt(object: &mut Value, old: &Value) {
     }
     if let (Some(spec), Some(url)) = (object.get_mut("spec").and_then(Value::as_object_mut), old.pointer("/spec/URL")) {
         spec.entry("URL").or_insert_with(|| url.clone());
+    }
+    for key in [SHARD_NAME, SHARD_HASH] {
+        if let Some(value) = metadata::annotation(old, key) {
+            stored_object::set_annotation(object, key, value);
+        }
     }
 }
 
@@ -329,8 +335,9 @@ pub(crate) async fn shown(call: &Call<'_>, id: &ClusterId, version: Option<u64>)
     projected(&*merge::merged(call.home, id, version?).await?, id)
 }
 
-/// Removes the region-specific fields from a body: `resourceVersion` and, for a PUT, `spec.URL`.
-fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
+/// Removes the region-specific fields from a body: `resourceVersion` and, for a PUT, `spec.URL`. A PUT names the
+/// shard as version 0.2.0 does, which would refuse the write otherwise.
+fn for_owner(body: &Bytes, verb: Verb, owner: &GroupId) -> Bytes {
     // JSON is valid YAML, so a body sent as YAML still matches its content type.
     let Ok(YamlDocument { mut value, .. }) = to_json(body) else { return body.clone() };
     if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -340,6 +347,12 @@ fn for_owner(body: &Bytes, verb: Verb) -> Bytes {
         && let Some(spec) = value.get_mut("spec").and_then(Value::as_object_mut)
     {
         spec.shift_remove("URL");
+    }
+    if verb == Verb::Update
+        && let Some(Value::Object(annotations)) = value.pointer_mut("/metadata/annotations")
+        && annotations.shift_remove(SHARD_HASH).is_some()
+    {
+        annotations.insert(SHARD_NAME.to_owned(), owner.as_str().into());
     }
     Bytes::from(value.to_string())
 }

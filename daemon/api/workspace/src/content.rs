@@ -15,6 +15,7 @@ use hanse_store::budget::ANNOTATION_PREFIX;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::state::ROOT;
+use hanse_store::workspace::shard::{SHARD_HASH, SHARD_NAME};
 use hanse_store::workspace::{PARENT_DELETED, PHASE_LABEL, is_implied};
 use serde_json::{Map, Value, json};
 
@@ -39,7 +40,6 @@ pub(crate) const FINALIZER: &str = "core.kcp.io/logicalcluster";
 const RESTORED_ANNOTATION: &str = "hanse.dev/restored-from";
 const TYPE_ANNOTATION: &str = "internal.tenancy.kcp.io/type";
 const CLUSTER_HINT_ANNOTATION: &str = "internal.tenancy.kcp.io/cluster";
-const SHARD_ANNOTATION: &str = "core.kcp.io/shard";
 const REGION_LABEL: &str = "region";
 /// The conditions that the projection adds.
 const PROJECTED: [&str; 2] = ["NameConflict", PARENT_DELETED];
@@ -115,7 +115,7 @@ pub(crate) fn of_row(object: &Value) -> Bytes {
         for field in ["name", "namespace", "resourceVersion"] {
             metadata.shift_remove(field);
         }
-        remove(metadata, "annotations", &[CLUSTER_ANNOTATION, SHARD_ANNOTATION]);
+        remove(metadata, "annotations", &[CLUSTER_ANNOTATION, SHARD_NAME, SHARD_HASH]);
         remove(metadata, "labels", &[REGION_LABEL]);
     }
     if let Some(map) = object.as_object_mut() {

@@ -29,7 +29,12 @@ const OF_SERVER_IN_WORKSPACE: [(&str, &[&str]); 4] = [
     ("/metadata/labels", &["region", PHASE_LABEL]),
     (
         "/metadata/annotations",
-        &["core.kcp.io/shard", "internal.tenancy.kcp.io/cluster", "internal.tenancy.kcp.io/type-cluster"],
+        &[
+            "core.kcp.io/shard",
+            "internal.tenancy.kcp.io/cluster",
+            "internal.tenancy.kcp.io/shard",
+            "internal.tenancy.kcp.io/type-cluster",
+        ],
     ),
 ];
 

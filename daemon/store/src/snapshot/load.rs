@@ -370,7 +370,7 @@ impl Loading {
         let State { tally, reported, .. } = joined(counting);
         (state.tally, state.reported) = (tally, reported);
         indexed?;
-        if version < v3::WITH_CONDITIONS {
+        if version < v3::WITH_CONDITIONS || state.lacks_shard_hashes() {
             state.complete_workspaces();
             state.count_budgets();
         }

@@ -33,7 +33,7 @@ async fn the_plugins_get_the_answers_that_they_count_on_in_every_region() {
             // create workspace
             create(named("a"), 201, "/spec/type", json!({"name": "universal", "path": "root"})),
             create(named("a"), 409, "/reason", json!("AlreadyExists")),
-            create(placed, 201, "/metadata/annotations/core.kcp.io~1shard", json!("eu")),
+            create(placed, 201, "/metadata/annotations/core.kcp.io~1shard", json!("root")),
             get(format!("{ACME}{WORKSPACES}/b"), 200, "/status/phase", json!("Ready")),
             // ws tree --wide
             get(format!("{ACME}{WORKSPACES}"), 200, "/items/2/spec/URL", url(SHOP)),

@@ -5,7 +5,7 @@ use hanse_store::record;
 use hanse_store::sites::Sites;
 use serde_json::{Value, json};
 
-use crate::fixture::{Region, apply};
+use crate::fixture::{Region, apply, synchronize};
 use crate::tenants::{ACME, WORKSPACES, settle, tenants};
 
 const SHARDS: &str = "/apis/core.kcp.io/v1alpha1/shards";
@@ -51,6 +51,29 @@ async fn every_region_shows_all_regions_and_the_founder_as_root() {
     settle(&all).await;
     assert_eq!(revisions(), before, "what is as it should be is not written");
     assert_eq!(placed(&all[1], json!({"name": "root"})).await, "eu");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_workspace_names_the_shard_that_it_selects_and_its_hash() {
+    let all = tenants().await;
+    settle(&all).await;
+    for (name, hash) in [("root", "1pfxsevk"), ("eu", "v5128t85")] {
+        let selector = json!({"matchLabels": {"name": name}});
+        let new = json!({"metadata": {"name": format!("at-{name}")}, "spec": {"location": {"selector": selector}}});
+        all[0].post(WORKSPACES, &new).await.expect(201);
+        synchronize(&all);
+        for region in &all {
+            let path = format!("{WORKSPACES}/at-{name}");
+            let shown = region.get(&path).await.expect(200);
+            for one in [region.put(&path, &shown).await.expect(200), shown] {
+                let annotations = &one["metadata"]["annotations"];
+                assert_eq!(
+                    [&annotations["core.kcp.io/shard"], &annotations["internal.tenancy.kcp.io/shard"]],
+                    [name, hash]
+                );
+            }
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
