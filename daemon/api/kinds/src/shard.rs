@@ -6,10 +6,11 @@ use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
 use hanse_schema::quantity::Quantity;
 use hanse_store::key::{Key, Scope};
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
 use hanse_api_http::federation::locate::root;
+use hanse_api_http::query::Query;
 use hanse_api_http::request::{ADMIN_CLUSTER, ResourcePath};
 
 /// The storage resource name of Shards.
@@ -70,6 +71,20 @@ pub fn get(state: &State, name: &str) -> Option<Value> {
 
 fn stored(state: &State, name: &str) -> Option<Bytes> {
     Some(state.get(&Key::new(SHARDS, &cluster(), "", name).ok()?)?.bytes())
+}
+
+/// The region of `root` has two Shards. Returns a label selector by which a list shows one of them: the one that the
+/// request selects by name, or else `root` for kcp's clients and the region's own at `/services/admin`.
+pub fn once(state: &State, query: &Query, is_at_admin: bool) -> Option<String> {
+    let alias = state.get(&Key::new(SHARDS, &cluster(), "", ROOT).ok()?)?;
+    let region = alias.label("region").filter(|region| *region != ROOT)?;
+    let mut terms = ["labelSelector", "fieldSelector"].into_iter().flat_map(|selector| query.text(selector).split(','));
+    let is_by_name = |term: &str| {
+        let rest = term.trim().trim_start_matches("metadata.").strip_prefix("name");
+        rest.is_some_and(|rest| rest.trim_start().starts_with('=') || rest.starts_with(" in"))
+    };
+    let hidden = if is_at_admin { ROOT } else { region };
+    (!terms.any(is_by_name)).then(|| format!("name!={hidden}"))
 }
 
 /// The labels that administrators have given a Shard.

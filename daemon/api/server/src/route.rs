@@ -73,6 +73,13 @@ pub(crate) async fn route(
     let RequestKind::Resource(path) = &authenticated.request.kind else {
         return route_non_resource(services, admission, authenticated, &permit).await;
     };
+    if shard::is_shards(path) && path.name.is_none() && path.verb.reads() {
+        let is_at_admin = matches!(permit.target(), RouteTarget::Here(at) if at.cluster.as_str() == ADMIN_CLUSTER);
+        let query = &mut authenticated.request.query;
+        if let Some(once) = shard::once(&services.federation.local().read_local(), query, is_at_admin) {
+            query.require_label(&once);
+        }
+    }
     let of_region;
     let cluster = match permit.target() {
         RouteTarget::Here(located) if authenticated.request.is_for_schemas => {

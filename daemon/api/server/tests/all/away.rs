@@ -49,7 +49,7 @@ async fn tables_mark_the_workspaces_and_the_shard_of_a_region_while_it_is_away()
     for (is_cut, phase, schedulable) in [(true, "Unavailable", "Unavailable"), (false, "Ready", "True")] {
         all[1].link.cut.store(is_cut, Relaxed);
         assert_eq!(cells(eu, WORKSPACES, 3).await, json!([["acme", "Ready"], ["globex", phase]]));
-        assert_eq!(cells(eu, shards, 4).await, json!([["eu", "True"], ["root", "True"], ["us", schedulable]]));
+        assert_eq!(cells(eu, shards, 4).await, json!([["root", "True"], ["us", schedulable]]));
         assert_eq!(eu.get(&format!("{WORKSPACES}/globex")).await.expect(200)["status"]["phase"], "Ready");
     }
     assert_eq!(eu.home_revision(), revision, "nothing is written");

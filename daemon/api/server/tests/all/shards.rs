@@ -21,7 +21,7 @@ async fn placed(region: &Region, labels: Value) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_region_shows_all_regions_and_the_founder_as_root() {
+async fn every_region_lists_each_region_once_and_the_founder_as_root_for_kcp() {
     let all = tenants().await;
     settle(&all).await;
     for region in &all {
@@ -37,8 +37,14 @@ async fn every_region_shows_all_regions_and_the_founder_as_root() {
             let (eu, us) = ("https://eu.example:6443", "https://us.example:6443");
             assert_eq!(
                 list["items"].as_array().unwrap().iter().map(row).collect::<Value>(),
-                json!([["eu", eu, "1"], ["root", eu, "1"], ["us", us, "2"]])
+                json!([[if path == SHARDS { "root" } else { "eu" }, eu, "1"], ["us", us, "2"]])
             );
+            for name in ["eu", "root"] {
+                for selector in ["labelSelector=name", "fieldSelector=metadata.name"] {
+                    let list = region.get(&format!("{path}?{selector}={name}")).await.expect(200);
+                    assert_eq!(list["items"], json!([region.get(&format!("{path}/{name}")).await.expect(200)]));
+                }
+            }
             region.get_by("alice", path).await.expect(403);
         }
         assert_eq!(region.get_by("alice", &format!("{ACME}{SHARDS}")).await.expect(200)["items"], json!([]));
