@@ -3,9 +3,9 @@
 //! The backup goes to a temporary file in the target's directory. It gets its final name only after it is complete,
 //! synced, read back and verified. So a file of that name is either a valid backup or absent.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, BufReader, IsTerminal, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -250,13 +250,24 @@ impl Part {
         let mut name = to.file_name().ok_or_else(|| io::Error::other("it has no name"))?.to_owned();
         name.push(".part");
         let path = to.with_file_name(name);
-        // Removes the leftover of a killed command.
-        match fs::remove_file(&path) {
+        // Removes the leftover of a killed command. A running one holds the lock.
+        match File::open(&path) {
+            Ok(old) => Self::lock(&old, &path).and_then(|()| fs::remove_file(&path))?,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
+            Err(_) => {}
         }
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path)?;
+        Self::lock(&file, &path)?;
         Ok(Self { file, path, kept: false })
+    }
+
+    /// Locks an open file, and checks that it still has its name. A file system without locks passes.
+    fn lock(file: &File, path: &Path) -> io::Result<()> {
+        let is_taken = matches!(file.try_lock(), Err(TryLockError::WouldBlock));
+        if is_taken || fs::metadata(path).map(|named| named.ino()).ok() != Some(file.metadata()?.ino()) {
+            return Err(io::Error::other("another backup is being written to it"));
+        }
+        Ok(())
     }
 
     /// Gives the file its final name.
@@ -423,6 +434,19 @@ mod tests {
             }
             line
         })
+    }
+
+    #[test]
+    fn a_second_backup_leaves_a_running_one_alone_and_replaces_a_killed_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let to = directory.path().join("eu.backup");
+        fs::write(directory.path().join("eu.backup.part"), "of a killed command").unwrap();
+        let mut first = super::Part::new(&to).unwrap();
+        let refusal = super::Part::new(&to).err().unwrap();
+        assert_eq!(refusal.to_string(), "another backup is being written to it");
+        first.file.write_all(b"whole").unwrap();
+        first.keep(&to).unwrap();
+        assert_eq!(fs::read(&to).unwrap(), b"whole");
     }
 
     #[test]
