@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufReader, Read, Write};
+use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
@@ -81,6 +82,7 @@ impl RestoreCommand {
 
 /// Restores a workspace. First fetches its ids from those of their holders that answer in the data directory.
 fn restore(all: &Client, (from, to): (&Path, &str), region: Option<&str>, copy: bool) -> Result<Value, ClientError> {
+    expect_file(from)?;
     let (head, _) = check(from)?;
     if !matches!(head.subject, Subject::Workspace { .. }) {
         return Err(ClientError::Refused(format!(
@@ -114,6 +116,14 @@ fn restore(all: &Client, (from, to): (&Path, &str), region: Option<&str>, copy: 
         released.extend(outcome.transpose()?.map(|()| holder.as_str()));
     }
     upload(open(json!({ "released": released }))?.1, from, &what)
+}
+
+/// Refuses a pipe: the command reads the backup once to check it, and again to send it.
+fn expect_file(from: &Path) -> Result<(), ClientError> {
+    if std::fs::metadata(from).is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device()) {
+        return Err(ClientError::Refused(format!("{} can be read only once: give a file, not a pipe", from.display())));
+    }
+    Ok(())
 }
 
 fn release(client: &Client, ids: &[String], to: &str) -> Result<(), ClientError> {
@@ -178,6 +188,13 @@ mod tests {
     use serde_json::json;
 
     use super::told;
+
+    #[test]
+    fn a_pipe_is_refused_as_that() {
+        let (reader, _writer) = std::io::pipe().unwrap();
+        let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reader));
+        assert!(super::expect_file(path.as_ref()).unwrap_err().to_string().contains("give a file, not a pipe"));
+    }
 
     #[test]
     fn what_was_restored_is_told() {
