@@ -62,7 +62,7 @@
   steps: {crd-check: [4], events: [18], expressions: [1], policy: [20]}
 - reason: both refuse the path, with different codes
   paths: [status]
-  steps: {clients-across: [4], values: [28]}
+  steps: {clients-across: [4]}
 - reason: warnings of unknown fields come in another order, and none comes for a field of a JSON patch's operation
   paths: [headers.warning]
   steps: {patch-json: [26], scale: [17]}
@@ -78,6 +78,6 @@
 - reason: OpenAPI leaves out the paths of discovery and the deprecated /watch/ paths
   paths: [body.paths*/watch/*, body.paths./apis/coordination.k8s.io/v1/.get]
   steps: {discovery: [22]}
-- reason: /version has no OpenAPI document, and health takes no POST
+- reason: /version has no OpenAPI document
   paths: [status, body.message]
-  steps: {discovery: [23, 34]}
+  steps: {discovery: [23]}

@@ -97,7 +97,12 @@ impl Context<'_> {
 
     /// The object's name from the path. Every single-object verb has one.
     pub fn name(&self) -> Result<&str, ApiError> {
-        self.path.name.as_deref().ok_or(ApiError::MethodNotServed)
+        match self.path.name.as_deref().ok_or(ApiError::MethodNotServed)? {
+            name if name.contains('%') => {
+                Err(ApiError::BadRequest(format!("Name parameter invalid: {name:?}: may not contain '%'")))
+            }
+            name => Ok(name),
+        }
     }
 
     /// The range that a list or watch covers.

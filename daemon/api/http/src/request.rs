@@ -496,9 +496,9 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["agents", name, "data"] => RequestKind::Agent((*name).to_owned(), AgentVerb::Data),
         ["top"] if matches!(target, Target::Cluster(_)) => RequestKind::Top,
         ["version"] => RequestKind::Version,
-        ["healthz", check @ ..] => health(Probe::Healthz, check)?,
-        ["livez", check @ ..] => health(Probe::Livez, check)?,
-        ["readyz", check @ ..] => health(Probe::Readyz, check)?,
+        ["healthz", check @ ..] => return health(Probe::Healthz, check),
+        ["livez", check @ ..] => return health(Probe::Livez, check),
+        ["readyz", check @ ..] => return health(Probe::Readyz, check),
         ["admin", _] if *target == Target::Host && method == http::Method::POST => return Ok(RequestKind::Admin),
         ["admin", _] if *target == Target::Host => RequestKind::Admin,
         ["metrics"] if *target == Target::Host => RequestKind::Metrics,
@@ -510,6 +510,7 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
     if matches!(*method, http::Method::GET | http::Method::HEAD) { Ok(page) } else { Err(ApiError::MethodNotServed) }
 }
 
+/// As upstream, a probe takes any method: balancers send OPTIONS, too.
 fn health(probe: Probe, check: &[&str]) -> Result<RequestKind, ApiError> {
     match check {
         [] => Ok(RequestKind::Health(probe, None)),
