@@ -1,4 +1,4 @@
-//! PUT, PATCH and DELETE of Workspaces. Each writes the row at the workspace's home.
+//! PUT and PATCH of Workspaces. Each writes the row at the workspace's home.
 //!
 //! A write that a move of the workspace overtakes has changed nothing, and looks for the home again.
 
@@ -19,10 +19,8 @@ use serde_json::Value;
 
 use super::content;
 use super::create::{self, projected, refused};
-use super::parent_admission::ParentAdmission;
 use super::row_write::{RowWrite, may_set_system_fields};
-use super::{RowView, Sender, budget, merge, orphan, row};
-use hanse_api_admission::Operation;
+use super::{RowView, Sender, budget, merge, row};
 use hanse_api_admission::budget::BudgetMode;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::{Body, Response};
@@ -31,23 +29,18 @@ use hanse_api_http::federation::{ForwardedResponse, Purpose, moving};
 use hanse_api_http::headers::ROW_VERSION;
 use hanse_api_http::limits::REVISION_TIMEOUT;
 use hanse_api_http::negotiate;
-use hanse_api_http::query::{ListOptions, WriteOptions};
+use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::Verb;
 use hanse_api_http::response;
 use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_http::yaml::{YamlDocument, to_json};
-use hanse_api_kinds::logical_cluster;
 use hanse_api_kinds::stored_object;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_verbs::body::agree_on_name;
 use hanse_api_verbs::body::decoded;
 use hanse_api_verbs::call::Call;
-use hanse_api_verbs::delete::mark;
-use hanse_api_verbs::delete_options::DeleteOptions;
-use hanse_api_verbs::list;
 use hanse_api_verbs::patch::Patch;
 use hanse_api_verbs::response_format::ResponseFormat;
-use hanse_api_verbs::selection::Selection;
 use hanse_api_verbs::server_side_apply::ApplyPatch;
 use hanse_api_verbs::write::Desired;
 
@@ -193,13 +186,13 @@ fn adopt(object: &mut Value, old: &Value) {
 }
 
 /// A Workspace and its row.
-struct StoredWorkspace {
-    row: RowView,
-    object: Value,
+pub(crate) struct StoredWorkspace {
+    pub(crate) row: RowView,
+    pub(crate) object: Value,
 }
 
 impl StoredWorkspace {
-    fn in_state(call: &Call<'_>, state: &State, key: &Key) -> Result<Self, ApiError> {
+    pub(crate) fn in_state(call: &Call<'_>, state: &State, key: &Key) -> Result<Self, ApiError> {
         let (object, row) =
             state.get(key).zip(row(state, key)).ok_or_else(|| ApiError::NotFound(call.subject(key.name())))?;
         call.expect_visible(key, object)?;
@@ -212,7 +205,7 @@ impl StoredWorkspace {
 }
 
 /// Reads the Workspace with a linearizable read in this region.
-async fn find(call: &Call<'_>, sender: &Sender<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
+pub(crate) async fn find(call: &Call<'_>, sender: &Sender<'_>, key: &Key) -> Result<StoredWorkspace, ApiError> {
     let state = settled(call, sender, key).await?;
     StoredWorkspace::in_state(call, &state, key)
 }
@@ -400,7 +393,12 @@ async fn here(
     }
 }
 
-fn answered(form: &ResponseFormat, bytes: &Bytes, version: u64, warnings: &[String]) -> Result<Response, ApiError> {
+pub(crate) fn answered(
+    form: &ResponseFormat,
+    bytes: &Bytes,
+    version: u64,
+    warnings: &[String],
+) -> Result<Response, ApiError> {
     let mut response = form.object(StatusCode::OK, bytes)?;
     response.headers_mut().insert(ROW_VERSION, HeaderValue::from(version));
     response::warn(&mut response, warnings);
@@ -429,7 +427,7 @@ pub(crate) enum RowOutcome {
 
 impl RowOutcome {
     /// The projected Workspace, or `object` if it no longer exists. `None` if nothing was written.
-    fn or_written(self, object: &Value) -> Option<Bytes> {
+    pub(crate) fn or_written(self, object: &Value) -> Option<Bytes> {
         match self {
             Self::Shown(bytes) => Some(bytes),
             Self::Gone => Some(Bytes::from(object.to_string())),
@@ -478,130 +476,4 @@ pub(crate) fn rehearse(
     let mut object = parsed(&shown)?;
     set_revision(&mut object, state, key);
     Ok(Bytes::from(object.to_string()))
-}
-
-/// Deletes one Workspace: marks it as terminating. Its logical cluster then accepts no new objects, and the home
-/// empties it.
-pub(crate) async fn delete(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
-    let form = ResponseFormat::of(call)?;
-    let options = DeleteOptions::of(call, &body)?;
-    let key = call.key(call.name()?)?;
-    delete_one(call, sender, &form, &key, &options).await
-}
-
-async fn delete_one(
-    call: &Call<'_>,
-    sender: &Sender<'_>,
-    form: &ResponseFormat,
-    key: &Key,
-    options: &DeleteOptions,
-) -> Result<Response, ApiError> {
-    let mut found = find(call, sender, key).await?;
-    if found.row.owner == *call.home.group() {
-        let (state, id) = (call.home.read_local(), &found.row.id);
-        // The deletion records the descendants that this region knows. Catch up first, so that it misses none that was
-        // just acknowledged.
-        if !metadata::is_deleting(&found.object) && (state.expects_children(id) || state.is_content_lost(id)) {
-            Box::pin(merge::caught_up(&*call.services.federation)).await;
-        }
-        if let Some(response) = delete_here(call, sender, form, key, options).await? {
-            return Ok(response);
-        }
-        found = find(call, sender, key).await?;
-        if found.row.owner == *call.home.group() {
-            return Err(moving::interrupted());
-        }
-    }
-    options.expect(call, key.name(), &found.object)?;
-    let version = options.resource_version.as_ref().map(|_| found.row.version);
-    let body = options.for_owner();
-    let rest = format!("/apis/{}/{}/workspaces/{}", call.kind.group, call.kind.version, key.name());
-    let outbound = Outbound { method: "DELETE", rest: &rest, version, body, dry_run: options.dry_run };
-    elsewhere(call, sender, form, key, &found.row, outbound).await
-}
-
-/// Marks a workspace that this group owns as terminating. Retries and returns as [`here`].
-async fn delete_here(
-    call: &Call<'_>,
-    sender: &Sender<'_>,
-    form: &ResponseFormat,
-    key: &Key,
-    options: &DeleteOptions,
-) -> Result<Option<Response>, ApiError> {
-    let parent = key.cluster();
-    let mut admission = ParentAdmission::of(call, sender, &parent);
-    loop {
-        let state = settled(call, sender, key).await?;
-        let found = StoredWorkspace::in_state(call, &state, key)?;
-        if found.row.owner != *call.home.group() {
-            return Ok(None);
-        }
-        expect_row(call, key, &found.row)?;
-        options.expect(call, key.name(), &found.object)?;
-        let deletion = Operation::delete(found.object.clone(), options.to_json(), options.dry_run);
-        // As for other kinds, a `deletecollection` passes no name to admission.
-        let name = call.path.name.as_deref().unwrap_or_default();
-        let warnings = admission.check(name, &deletion).await?;
-        if metadata::is_deleting(&found.object) {
-            return answered(form, &Bytes::from(found.object.to_string()), found.row.version, &warnings).map(Some);
-        }
-        orphan::expect_nothing_whole_below(&state, &found.row.id, call.subject(key.name()))?;
-        let mut object = found.object.clone();
-        set_deleting(call, &mut object);
-        if options.dry_run {
-            return answered(form, &Bytes::from(object.to_string()), found.row.version, &warnings).map(Some);
-        }
-        let (id, version) = (found.row.id.clone(), found.row.version);
-        let content = content::of_row(&object);
-        let mut operations = vec![txn::Operation::UpdateWorkspace { id, version, content, deleting: true }];
-        let preconditions = mark_cluster(call, &state, &found.row.id, &mut operations)?;
-        let outcome = submit(call, key, &found.row, BudgetMode::Exempt, preconditions, operations).await?;
-        if let Some(bytes) = outcome.or_written(&object) {
-            return answered(form, &bytes, version.saturating_add(1), &warnings).map(Some);
-        }
-    }
-}
-
-fn set_deleting(call: &Call<'_>, object: &mut Value) {
-    mark(call, object);
-    logical_cluster::set_phase(object);
-}
-
-/// Marks the LogicalCluster as terminating in the same transaction.
-fn mark_cluster(
-    call: &Call<'_>,
-    state: &State,
-    id: &ClusterId,
-    operations: &mut Vec<txn::Operation>,
-) -> Result<Vec<Precondition>, ApiError> {
-    let key = logical_cluster::key(id);
-    let Some((key, stored)) = key.and_then(|key| state.get(&key).map(|stored| (key.clone(), stored))) else {
-        return Ok(vec![]);
-    };
-    if stored.deleting() {
-        return Ok(vec![]);
-    }
-    let mut object = parsed(&stored.bytes())?;
-    set_deleting(call, &mut object);
-    operations.push(txn::Operation::Put(key.clone(), stored_object::draft(&object)?));
-    Ok(vec![Precondition::At(key, stored.revision())])
-}
-
-/// Deletes all Workspaces that a list would return, one by one, each at its home.
-pub(crate) async fn delete_collection(call: &Call<'_>, sender: &Sender<'_>, body: Bytes) -> Result<Response, ApiError> {
-    let form = ResponseFormat::of(call)?;
-    let options = ListOptions::parse(call.query, false)?;
-    let delete_options = DeleteOptions::of(call, &body)?;
-    let selection = Selection::parse(call.kind, &options.label_selector, &options.field_selector)?.within(call.claim);
-    let page = list::page(call, &options, &selection).await?;
-    for (key, _) in &page.objects {
-        match delete_one(call, sender, &form, key, &delete_options).await {
-            Ok(response) if response.status() == StatusCode::OK || response.status() == StatusCode::NOT_FOUND => {}
-            // Stop at the first failure; the client retries.
-            Ok(refusal) => return Ok(refusal),
-            Err(ApiError::NotFound(_)) => {}
-            Err(failure) => return Err(failure),
-        }
-    }
-    list::respond(call, &form, &page).await
 }

@@ -27,7 +27,7 @@
 //! This crate must not know routing, Raft or QUIC: it reaches its group through `Home` and other regions through
 //! `Federation`.
 //!
-//! Reading order: `content`, `types`, `placement`, `row_write`, `budget`, `create`, `change`, `arrival`, `relocate`,
+//! Reading order: `content`, `types`, `placement`, `row_write`, `budget`, `create`, `change`, `delete`, `arrival`, `relocate`,
 //! `orphan`, `merge`, `whereabouts`; then `restore`, and `system_objects` with `survival` and `shard_write`.
 
 pub mod adoption;
@@ -43,6 +43,7 @@ pub mod arrival;
 pub mod budget;
 mod change;
 mod create;
+mod delete;
 pub mod home;
 pub mod merge;
 pub mod orphan;
@@ -129,8 +130,8 @@ pub async fn write(call: &Call<'_>, sender: Sender<'_>, body: &mut RequestBody) 
         Verb::Create if call.path.subresource.is_some() => relocate::relocate(call, &sender, &body).await,
         Verb::Create => create::create(call, &sender, body).await,
         Verb::Update | Verb::Patch => change::change(call, &sender, body).await,
-        Verb::Delete => change::delete(call, &sender, body).await,
-        Verb::DeleteCollection => change::delete_collection(call, &sender, body).await,
+        Verb::Delete => delete::delete(call, &sender, body).await,
+        Verb::DeleteCollection => delete::delete_collection(call, &sender, body).await,
         Verb::Get | Verb::List | Verb::Watch => Err(ApiError::MethodNotServed),
     }
 }
