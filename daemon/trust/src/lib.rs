@@ -1,5 +1,8 @@
 //! Verifies a server's certificate as Go's clients do, for the daemon's webhooks and the agent's clusters. It opens no connection.
 
+pub mod algorithms;
+mod private_key;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -26,7 +29,7 @@ impl Verifier {
     /// # Errors
     /// There are no roots.
     pub fn new(roots: RootCertStore, pinned: Vec<CertificateDer<'static>>) -> Result<Arc<Self>, VerifierBuilderError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = algorithms::provider();
         let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider)).build()?;
         Ok(Arc::new(Self { inner, pinned, provider }))
     }
