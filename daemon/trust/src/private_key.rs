@@ -1,8 +1,9 @@
-//! Loads the private keys that ring takes, and those of the curve P-521.
+//! Loads the private keys that ring takes, those of the curve P-521, and those that lack their public half.
 
 use std::sync::Arc;
 
 use p521::ecdsa::signature::Signer as _;
+use p521::pkcs8::EncodePrivateKey;
 use rustls::crypto::KeyProvider;
 use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
@@ -13,12 +14,20 @@ pub(crate) struct KeyLoader;
 
 impl KeyProvider for KeyLoader {
     fn load_private_key(&self, der: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
-        let p521 = p521::SecretKey::from_der(der.secret_der());
-        // ring goes first: a key in SEC 1's form need not name its curve.
-        match (rustls::crypto::ring::default_provider().key_provider.load_private_key(der), p521) {
-            (Err(_), Ok(key)) => Ok(Arc::new(P521Key(key.into()))),
-            (loaded, _) => loaded,
-        }
+        let ring = rustls::crypto::ring::default_provider().key_provider;
+        ring.load_private_key(der.clone_key()).or_else(|error| {
+            let der = der.secret_der();
+            // Java writes a key without its public half, which ring needs. Encoding it again adds that. A key in
+            // SEC 1's form need not name its curve, so the shortest curve that takes it wins.
+            let whole = p256::SecretKey::from_der(der).ok().and_then(|key| key.to_pkcs8_der().ok());
+            match whole.or_else(|| p384::SecretKey::from_der(der).ok()?.to_pkcs8_der().ok()) {
+                Some(whole) => ring.load_private_key(PrivateKeyDer::Pkcs8(whole.as_bytes().to_vec().into())),
+                None => {
+                    let key = p521::SecretKey::from_der(der).or(Err(error))?;
+                    Ok(Arc::new(P521Key(key.into())) as Arc<dyn SigningKey>)
+                }
+            }
+        })
     }
 }
 
