@@ -1,20 +1,23 @@
-//! The clusters of a kubeconfig: their names, their clients and their health.
+//! The clusters of a kubeconfig: their clients and their health.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
 use hanse_tunnel::headers::ROLES;
 use hanse_tunnel::message::{CLUSTERS_MAX, Health, Report, TEXT_CHARS_MAX};
 use http::Request;
 use jiff::Timestamp;
-use kube_client::config::{KubeConfigOptions, Kubeconfig};
-use kube_client::{Client, Config};
+use kube_client::Client;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::error::{AgentError, explained};
-use crate::{impersonation, self_signed};
+use crate::impersonation;
+use crate::names::{self, Names};
+use crate::session::Session;
+use crate::source::Source;
 
 /// The prefix of every user and group that the agent impersonates.
 pub(crate) const PREFIX: &str = "hanse:";
@@ -23,77 +26,61 @@ const RETRY: Duration = Duration::from_secs(1);
 const PROBE_PATIENCE: Duration = Duration::from_secs(5);
 /// Timeout for a credential plugin and the first requests.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(30);
-/// A failing cluster gets a new client, from the current kubeconfig, once in this many failed probes.
-const RECONNECT_EVERY: u32 = 10;
 const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 
 /// Clusters by workspace name.
 pub(crate) type Clusters = BTreeMap<String, Cluster>;
 
 pub(crate) struct Cluster {
-    /// The kubeconfig and the context; `None` for the cluster that the agent runs in.
-    source: Option<(PathBuf, String)>,
+    pub(crate) session: Arc<Session>,
     /// The client while the cluster responds, otherwise the error. `None` before the first probe.
     pub(crate) state: watch::Sender<Option<Result<Client, String>>>,
 }
 
-/// Reads the wanted contexts of a kubeconfig, or all if none is wanted. Without a kubeconfig, returns the cluster that
-/// the agent runs in, under the agent's name.
-pub(crate) fn read(kubeconfig: Option<&Path>, wanted: &[String], agent: &str) -> Result<Clusters, AgentError> {
-    let cluster = |source| Cluster { source, state: watch::Sender::new(None) };
-    let Some(path) = kubeconfig else {
-        let outside = AgentError::Kubeconfig("this is no pod: name the clusters with --kubeconfig FILE".to_owned());
-        return Config::incluster().map(|_| Clusters::from([(agent.to_owned(), cluster(None))])).or(Err(outside));
-    };
-    let wrong = |why: String| AgentError::Kubeconfig(format!("{}: {why}", path.display()));
-    let mut clusters = Clusters::new();
-    let contexts = load(path).map_err(wrong)?.contexts;
-    if let Some(missing) = wanted.iter().find(|name| contexts.iter().all(|context| context.name != **name)) {
-        return Err(wrong(format!("it has no context {missing:?}: see `kubectl config get-contexts`")));
-    }
-    for context in contexts.into_iter().filter(|context| wanted.is_empty() || wanted.contains(&context.name)) {
-        let name = workspace_name(&context.name);
-        if name.is_empty()
-            || clusters.insert(name.clone(), cluster(Some((path.to_owned(), context.name.clone())))).is_some()
-        {
-            return Err(wrong(format!(
-                "the context {:?} gives the name {name:?}, which is empty or another's: use `kubectl config rename-context`",
-                context.name
-            )));
+/// The sessions of the wanted contexts, by the names of these. There is at least one.
+pub(crate) struct Contexts(BTreeMap<String, Arc<Session>>);
+
+impl Contexts {
+    /// Reads the wanted contexts of a kubeconfig, or all if none is wanted. Without a kubeconfig, returns the cluster
+    /// that the agent runs in. A fault in one context shows only when its cluster is probed.
+    pub(crate) fn read(kubeconfig: Option<&Path>, wanted: &[String]) -> Result<Self, AgentError> {
+        let source = Arc::new(Source::read(kubeconfig)?);
+        let wrong = |why: String| AgentError::Kubeconfig(format!("{}: {why}", source.path.display()));
+        let mut contexts = source.contexts();
+        if let Some(missing) = wanted.iter().find(|name| !contexts.contains(name)) {
+            return Err(wrong(format!("it has no context {missing:?}: see `kubectl config get-contexts`")));
+        }
+        contexts.retain(|name| wanted.is_empty() || wanted.contains(name));
+        let session = |name: String| (name.clone(), Session::new(Arc::clone(&source), name));
+        let sessions: BTreeMap<_, _> = contexts.into_iter().map(session).collect();
+        match sessions.len() {
+            1..=CLUSTERS_MAX => Ok(Self(sessions)),
+            contexts => Err(wrong(format!("it has {contexts} contexts: an agent takes 1 to {CLUSTERS_MAX}"))),
         }
     }
-    match clusters.len() {
-        1..=CLUSTERS_MAX => Ok(clusters),
-        contexts => Err(wrong(format!("it has {contexts} contexts: an agent takes 1 to {CLUSTERS_MAX}"))),
+
+    /// Names the clusters. The one that the agent runs in gets the agent's name.
+    pub(crate) fn clusters(&self, agent: &str, earlier: &Names) -> Clusters {
+        let cluster = |(name, context): (String, String)| {
+            let session = Arc::clone(self.0.get(&context)?);
+            let name = if session.context().is_some() { name } else { agent.to_owned() };
+            Some((name, Cluster { session, state: watch::Sender::new(None) }))
+        };
+        names::assign(&self.0.keys().map(String::as_str).collect(), earlier).into_iter().filter_map(cluster).collect()
     }
-}
-
-/// Keeps only the first line of a parse error: the rest quotes the file, which can hold credentials.
-fn load(path: &Path) -> Result<Kubeconfig, String> {
-    Kubeconfig::read_from(path).map_err(|error| error.to_string().lines().next().unwrap_or_default().to_owned())
-}
-
-/// Derives a name of lower-case letters and digits, joined by `-`. Keeps the last part of an ARN, and the end of a long
-/// name.
-fn workspace_name(context: &str) -> String {
-    let own = context.rsplit_once(":cluster/").map_or(context, |(_, name)| name).to_ascii_lowercase();
-    let name =
-        own.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
-    name[name.len().saturating_sub(63)..].trim_start_matches('-').to_owned()
 }
 
 impl Cluster {
     /// Probes the cluster for ever.
     pub(crate) async fn observe(&self, name: &str, report: &watch::Sender<Report>) {
-        let (mut client, mut health, mut failures, mut since) = (None, Health::default(), 0, String::new());
+        let (mut health, mut failures, mut since) = (Health::default(), 0_u64, String::new());
         loop {
             let before = health.clone();
-            let probed = self.probe(&mut client, name).await;
+            let probed = self.probe(name).await;
             failures = if probed.is_ok() { 0 } else { failures + 1 };
             if failures == 1 {
                 since = format!("{:.0}", Timestamp::now());
             }
-            client.take_if(|_| failures % RECONNECT_EVERY == 1);
             let state = probed.map(|(client, version)| {
                 health.version = version;
                 client
@@ -117,30 +104,17 @@ impl Cluster {
         }
     }
 
-    /// The name of its context; `None` for the cluster that the agent runs in.
-    pub(crate) fn context(&self) -> Option<&str> {
-        self.source.as_ref().map(|(_, context)| &**context)
-    }
-
     /// Returns the version, and the ClusterRoleBindings that a start would create. Changes nothing.
     pub(crate) async fn examine(&self) -> Result<(String, Vec<String>), String> {
-        let client = within(CONNECT_PATIENCE, self.connect()).await?;
-        let version = verify(&client).await?;
+        let (client, version) = self.reconnect().await?;
         let roles = within(CONNECT_PATIENCE, unbound(&client)).await?;
         Ok((version, roles.iter().map(|role| format!("{PREFIX}{role}")).collect()))
     }
 
     /// Verifies the cluster, and creates its bindings when it begins to respond.
-    async fn probe(&self, kept: &mut Option<Client>, name: &str) -> Result<(Client, String), String> {
-        let soon = SystemTime::now() + 2 * PROBE_INTERVAL;
-        let client =
-            match kept.take().filter(|client| client.valid_until().is_none_or(|end| SystemTime::from(end) > soon)) {
-                Some(client) => client,
-                None => within(CONNECT_PATIENCE, self.connect()).await?,
-            };
-        *kept = Some(client.clone());
-        let version = verify(&client).await?;
+    async fn probe(&self, name: &str) -> Result<(Client, String), String> {
         let is_new = !matches!(*self.state.borrow(), Some(Ok(_)));
+        let (client, version) = if is_new { self.reconnect().await? } else { self.verified().await? };
         if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name)).await {
             tracing::warn!(
                 "{name}: grants count only where the cluster binds hanse:view, hanse:edit and hanse:admin: {why}"
@@ -149,27 +123,25 @@ impl Cluster {
         Ok((client, version))
     }
 
-    /// A client with the agent's own rights.
-    pub(crate) async fn connect(&self) -> Result<Client, String> {
-        let (source, runtime) = (self.source.clone(), tokio::runtime::Handle::current());
-        // Blocking: building a client reads files and waits for credential plugins.
-        let made = tokio::task::spawn_blocking(move || {
-            let mut config = match source {
-                None => Config::incluster().map_err(explained)?,
-                Some((path, context)) => {
-                    let options = KubeConfigOptions { context: Some(context), ..KubeConfigOptions::default() };
-                    runtime.block_on(Config::from_custom_kubeconfig(load(&path)?, &options)).map_err(explained)?
-                }
-            };
-            let user = &mut config.auth_info;
-            (user.impersonate, user.impersonate_uid, user.impersonate_groups, user.impersonate_user_extra) =
-                Default::default();
-            // Retries and timeouts are left to the users' clients.
-            (config.default_retry, config.read_timeout, config.write_timeout) = Default::default();
-            // kube-client's errors about the kubeconfig contain no credentials.
-            self_signed::client(&config).ok().flatten().map_or_else(|| Client::try_from(config).map_err(said), Ok)
-        });
-        made.await.map_err(explained)?
+    /// Begins afresh, with the present kubeconfig. A server without TLS is tried both with credentials and without:
+    /// `kubectl proxy` refuses those that kubectl would not have sent.
+    async fn reconnect(&self) -> Result<(Client, String), String> {
+        self.session.reset().await;
+        let first = self.verified().await;
+        if first.is_ok() || !self.session.switch_anonymous() {
+            return first;
+        }
+        self.session.reset().await;
+        self.verified().await.or_else(|_| {
+            self.session.switch_anonymous();
+            first
+        })
+    }
+
+    async fn verified(&self) -> Result<(Client, String), String> {
+        let client = within(CONNECT_PATIENCE, self.session.connect()).await?;
+        let version = verify(&client).await?;
+        Ok((client, version))
     }
 }
 
@@ -218,8 +190,8 @@ pub(crate) async fn write(client: &Client, request: http::request::Builder, obje
     client.request_text(request.body(object.to_string().into()).map_err(explained)?).await.map(drop).map_err(said)
 }
 
-/// An error's message, safe to show to users. A credential plugin's error is replaced, because it quotes the plugin's
-/// environment and output.
+/// An error's message, safe to show to users. An `auth-provider`'s error is replaced, because it quotes the output of its
+/// command.
 pub(crate) fn said(error: kube_client::Error) -> String {
     const NO_CREDENTIALS: &str = "the context gives no credentials: try it with kubectl";
     match error {
@@ -233,20 +205,4 @@ pub(crate) fn said(error: kube_client::Error) -> String {
 
 pub(crate) async fn within<T>(patience: Duration, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     tokio::time::timeout(patience, work).await.unwrap_or_else(|_| Err(format!("no answer within {patience:?}")))
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn contexts_as_clouds_name_them_become_workspaces() {
-        for (context, name) in [
-            ("prod-eu", "prod-eu"),
-            ("arn:aws:eks:eu-west-1:123456789012:cluster/Shop", "shop"),
-            ("gke_acme_europe-west1_shop", "gke-acme-europe-west1-shop"),
-            ("kubernetes-admin@münchen.", "kubernetes-admin-m-nchen"),
-            (&format!("long-{}", "x".repeat(62)), &"x".repeat(62)),
-        ] {
-            assert_eq!(super::workspace_name(context), name);
-        }
-    }
 }

@@ -145,7 +145,7 @@ fn tls(identity: &Identity) -> Result<ClientConfig, Cause> {
         Some(authority) => CertificateDer::pem_slice_iter(&STANDARD.decode(authority)?).collect::<Result<_, _>>()?,
         None => rustls_native_certs::load_native_certs().certs,
     });
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(hanse_trust::algorithms::provider());
     let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
     let Some(certificate) = &identity.certificate else { return Ok(builder.with_no_client_auth()) };
     let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes())?];

@@ -5,8 +5,9 @@ use std::path::Path;
 use futures_util::{StreamExt, stream};
 use serde::Serialize;
 
-use crate::cluster;
+use crate::cluster::Contexts;
 use crate::error::AgentError;
+use crate::identity::Store;
 
 /// The most clusters that are examined at a time.
 const CONCURRENCY_MAX: usize = 32;
@@ -26,16 +27,23 @@ pub struct Plan {
     pub problem: Option<String>,
 }
 
-/// Examines the clusters that an agent of this name would offer.
+/// Examines the clusters that an agent with this name and this stored identity would offer.
 ///
 /// # Errors
 /// The kubeconfig is unusable.
-pub async fn plans(kubeconfig: Option<&Path>, contexts: &[String], agent: &str) -> Result<Vec<Plan>, AgentError> {
-    let plans = stream::iter(cluster::read(kubeconfig, contexts, agent)?).map(|(name, cluster)| async move {
+pub async fn plans(
+    kubeconfig: Option<&Path>,
+    contexts: &[String],
+    agent: &str,
+    store: &Store,
+) -> Result<Vec<Plan>, AgentError> {
+    let contexts = Contexts::read(kubeconfig, contexts)?;
+    let earlier = store.load(&contexts).await.ok().flatten().map(|stored| stored.names).unwrap_or_default();
+    let plans = stream::iter(contexts.clusters(agent, &earlier)).map(|(name, cluster)| async move {
         let examined = cluster.examine().await;
         let problem = examined.as_ref().err().cloned();
         let (version, bindings) = examined.unwrap_or_default();
-        Plan { name, context: cluster.context().map(str::to_owned), version, bindings, problem }
+        Plan { name, context: cluster.session.context().map(str::to_owned), version, bindings, problem }
     });
     Ok(plans.buffered(CONCURRENCY_MAX).collect().await)
 }

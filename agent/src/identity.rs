@@ -12,9 +12,10 @@ use rcgen::{CertificateParams, DnType, KeyPair};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::cluster::{self, Clusters, within};
+use crate::cluster::{self, Contexts, within};
 use crate::error::{AgentError, explained};
 use crate::invitation::Invitation;
+use crate::names::Names;
 
 const SECRET_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -26,12 +27,15 @@ pub(crate) struct Identity {
     pub(crate) key: String,
     /// PEM; `None` until the agent has joined.
     pub(crate) certificate: Option<String>,
+    /// The workspaces that the contexts have got.
+    #[serde(default)]
+    pub(crate) names: Names,
 }
 
 impl Identity {
     pub(crate) fn new(invitation: Invitation) -> Result<Self, AgentError> {
         let key = KeyPair::generate().map_err(|error| AgentError::Key(error.to_string()))?.serialize_pem();
-        Ok(Self { invitation, key, certificate: None })
+        Ok(Self { invitation, key, certificate: None, names: Names::new() })
     }
 
     pub(crate) fn signing_request(&self) -> Result<String, AgentError> {
@@ -52,7 +56,7 @@ pub enum Store {
 }
 
 impl Store {
-    pub(crate) async fn load(&self, clusters: &Clusters) -> Result<Option<Identity>, AgentError> {
+    pub(crate) async fn load(&self, contexts: &Contexts) -> Result<Option<Identity>, AgentError> {
         let bytes = match self {
             Self::File(path) => match std::fs::read(path) {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -60,7 +64,7 @@ impl Store {
             },
             Self::Secret(name) => {
                 let read = async {
-                    let (client, path) = secret(clusters, name).await?;
+                    let (client, path) = secret(contexts, name).await?;
                     let secret = cluster::get(&client, &path).await?.unwrap_or_default();
                     secret["data"]["identity"].as_str().map(|data| STANDARD.decode(data).map_err(explained)).transpose()
                 };
@@ -73,13 +77,13 @@ impl Store {
             .or(Err(self.error("it holds something else: name another place with --identity".to_owned())))
     }
 
-    pub(crate) async fn save(&self, clusters: &Clusters, identity: &Identity) -> Result<(), AgentError> {
+    pub(crate) async fn save(&self, contexts: &Contexts, identity: &Identity) -> Result<(), AgentError> {
         let text = json!(identity).to_string();
         let saved = match self {
             Self::File(path) => replace(path, &text).map_err(explained),
             Self::Secret(name) => {
                 let written = async {
-                    let (client, path) = secret(clusters, name).await?;
+                    let (client, path) = secret(contexts, name).await?;
                     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {"identity": STANDARD.encode(text)}});
                     let request = http::Request::patch(format!("{path}?fieldManager=hanse-agent&force=true"));
                     cluster::write(&client, request.header("content-type", "application/apply-patch+yaml"), &secret)
@@ -99,8 +103,9 @@ impl Store {
     }
 }
 
-async fn secret(clusters: &Clusters, name: &str) -> Result<(Client, String), String> {
-    let client = clusters.values().next().ok_or("there is no cluster")?.connect().await?;
+async fn secret(contexts: &Contexts, name: &str) -> Result<(Client, String), String> {
+    let (_, first) = contexts.clusters("", &Names::new()).pop_first().ok_or("there is no cluster")?;
+    let client = first.session.connect().await?;
     let path = format!("/api/v1/namespaces/{}/secrets/{name}", client.default_namespace());
     Ok((client, path))
 }

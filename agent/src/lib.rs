@@ -7,18 +7,23 @@
 //! The agent keeps a control connection to each of its regions (two by default), and opens one data connection for each
 //! request in flight.
 //!
-//! Reading order: [`error`], [`invitation`], `cluster`, `impersonation`, [`transport`], `self_signed`, `proxy`,
-//! [`identity`], `dial`, `link`, [`run`], [`dry_run`].
+//! Reading order: [`error`], [`invitation`]; [`yaml`], [`kubeconfig`], [`credentials`] and [`transport`], which `hanse` shares;
+//! `source`, `session`, `names`, `cluster`, `impersonation`, `proxy`, [`identity`], `dial`, `link`, [`run`], [`dry_run`].
 
 mod cluster;
+pub mod credentials;
 mod dial;
 pub mod dry_run;
 pub mod error;
 pub mod identity;
 mod impersonation;
 pub mod invitation;
+pub mod kubeconfig;
 mod link;
+mod names;
 mod proxy;
 pub mod run;
-mod self_signed;
+mod session;
+mod source;
 pub mod transport;
+pub mod yaml;

@@ -2,13 +2,17 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 
-use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use hanse_tunnel::headers::{CLUSTER, HEAD_BYTES_MAX, HEADERS_MAX, ROLE, ROLES, USER, passing, stays_below};
 use hanse_tunnel::message::IDLE_MAX;
 use hanse_tunnel::splice::splice;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::upgrade::{self, Upgraded};
@@ -18,13 +22,20 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use crate::cluster::{Clusters, PREFIX, said};
+use crate::session::is_of_workload;
+use crate::transport::{UrlTooLong, is_watch, parameter};
 
 /// Above the daemon's own limit.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
+/// A watch that lasts this much longer than its `timeoutSeconds` has lost its cluster.
+const WATCH_GRACE: Duration = Duration::from_secs(5);
+
+type ResponseBody = UnsyncBoxBody<Bytes, kube_client::Error>;
 
 /// The reason why there is no response from the cluster.
 enum Refusal {
     Malformed,
+    TooLong,
     Away(String),
     /// Outcome unknown: the cluster may have received the request.
     Unanswered(String),
@@ -49,6 +60,7 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
     });
     let mut server = hyper::server::conn::http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX * 3 / 2);
+    server.max_buf_size(HEAD_BYTES_MAX as usize).max_headers(HEADERS_MAX);
     if server.serve_connection(connection, service).with_upgrades().await.is_ok()
         && let Ok((daemon, cluster)) = upgrades.try_recv()
         && let Ok((daemon, cluster)) = tokio::try_join!(daemon, cluster)
@@ -57,7 +69,11 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
     }
 }
 
-async fn forward(clusters: &Clusters, name: &str, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+async fn forward(
+    clusters: &Clusters,
+    name: &str,
+    request: Request<Incoming>,
+) -> Result<Response<ResponseBody>, Refusal> {
     let (mut head, body) = request.into_parts();
     let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.or(Err(Refusal::Malformed))?.to_bytes();
     head.headers = impersonating(&head.headers).filter(|_| stays_below(head.uri.path())).ok_or(Refusal::Malformed)?;
@@ -66,22 +82,32 @@ async fn forward(clusters: &Clusters, name: &str, request: Request<Incoming>) ->
     let known = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
     let client = known.ok_or_else(unknown)?.map_err(Refusal::Away)?;
     let unanswered = if head.method.is_safe() { Refusal::Away } else { Refusal::Unanswered };
-    let is_of_workload = head.uri.path().split('/').any(|segment| segment == "proxy");
-    let failed = async { state.wait_for(|state| matches!(state, Some(Err(_)))).await.ok()?.clone()?.err() };
+    let target = head.uri.clone();
+    let mut failed =
+        Box::pin(async move { state.wait_for(|state| matches!(state, Some(Err(_)))).await.ok()?.clone()?.err() });
     let mut answer = tokio::select! {
-        answer = client.send(Request::from_parts(head, body.into())) => {
-            answer.map_err(|error| unanswered(format!("its API server has just stopped answering the agent: {}", said(error))))?
-        }
-        Some(why) = failed => return Err(unanswered(why)),
+        answer = client.send(Request::from_parts(head, body.into())) => answer.map_err(|error| match error {
+            kube_client::Error::Service(error) if error.is::<UrlTooLong>() => Refusal::TooLong,
+            error => unanswered(format!("its API server has just stopped answering the agent: {}", said(error))),
+        })?,
+        Some(why) = &mut failed => return Err(unanswered(why)),
     };
     // The 401 concerns the agent's credentials. Passed on, it would make the user log in again.
-    if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload {
+    if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload(target.path()) {
         return Err(Refusal::Away(
             "it refuses the credentials of its agent: renew them in the agent's kubeconfig".to_owned(),
         ));
     }
     *answer.headers_mut() = passing(answer.headers());
-    Ok(answer)
+    let has_pings = std::mem::replace(answer.version_mut(), Version::HTTP_11) == Version::HTTP_2;
+    if has_pings || answer.status() != StatusCode::OK || !is_watch(&target) {
+        return Ok(answer.map(BodyExt::boxed_unsync));
+    }
+    // HTTP/1.1 cannot ask whether a connection lives. A watch that ends needlessly costs its client only a new one.
+    let seconds = parameter(&target, "timeoutSeconds").and_then(|seconds| seconds.parse::<u32>().ok());
+    let life = Duration::from_secs(seconds.filter(|seconds| *seconds > 0).unwrap_or(u32::MAX).into());
+    let end = tokio::time::timeout(life + WATCH_GRACE, failed);
+    Ok(answer.map(|body| StreamBody::new(BodyStream::new(body).take_until(end)).boxed_unsync()))
 }
 
 /// Builds the headers for the cluster. They always impersonate a user, and all names begin with [`PREFIX`], regardless
@@ -98,11 +124,12 @@ fn impersonating(sent: &HeaderMap) -> Option<HeaderMap> {
     Some(headers)
 }
 
-fn status(cluster: &str, refusal: Refusal) -> Response<Body> {
+fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
     let (code, reason, message) = match refusal {
         Refusal::Malformed => {
             (StatusCode::BAD_REQUEST, "BadRequest", format!("the agent of cluster {cluster} cannot read the request"))
         }
+        Refusal::TooLong => (StatusCode::URI_TOO_LONG, "", format!("at cluster {cluster}, {UrlTooLong}")),
         Refusal::Away(why) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} is out of reach: {why}"))
         }
@@ -115,7 +142,7 @@ fn status(cluster: &str, refusal: Refusal) -> Response<Body> {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": message, "reason": reason, "code": code.as_u16(),
     });
-    let mut answer = Response::new(status.to_string().into_bytes().into());
+    let mut answer = Response::new(Body::from(status.to_string().into_bytes()).boxed_unsync());
     *answer.status_mut() = code;
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     answer

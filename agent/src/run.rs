@@ -11,7 +11,7 @@ use hanse_tunnel::message::{Health, Registration, Report};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::cluster::{self, Clusters};
+use crate::cluster::{Cluster, Clusters, Contexts};
 use crate::dial::Dialer;
 use crate::error::AgentError;
 use crate::identity::{Identity, Store};
@@ -55,8 +55,10 @@ pub async fn run<E: From<AgentError>>(
     invite: impl FnOnce() -> Result<Invitation, E>,
 ) -> Result<Infallible, E> {
     let Options { kubeconfig, contexts, store, invitation, under, servers, renew_every } = options;
-    let stored = store.load(&cluster::read(kubeconfig.as_deref(), &contexts, "")?).await?;
-    let identity = match (stored, invitation) {
+    let contexts = Contexts::read(kubeconfig.as_deref(), &contexts)?;
+    let stored = store.load(&contexts).await?;
+    let earlier = stored.as_ref().map(|stored| stored.names.clone()).unwrap_or_default();
+    let mut identity = match (stored, invitation) {
         (Some(stored), None) if stored.certificate.is_some() => stored,
         (Some(stored), Some(given)) if stored.invitation.secret == given.secret => stored,
         (_, given) => Identity::new(given.map_or_else(invite, Ok)?)?,
@@ -67,8 +69,11 @@ pub async fn run<E: From<AgentError>>(
             .error(format!("it is for {}, not for {under}: give another --identity or --token", invited.under))
             .into());
     }
-    let clusters = Arc::new(cluster::read(kubeconfig.as_deref(), &contexts, &invited.name)?);
-    let mut agent = Agent { identity, store, servers, clusters: Arc::clone(&clusters), told: BTreeMap::new() };
+    let clusters = Arc::new(contexts.clusters(&invited.name, &earlier));
+    let named = |(name, cluster): (&String, &Cluster)| Some((name.clone(), cluster.session.context()?.to_owned()));
+    identity.names = clusters.iter().filter_map(named).collect();
+    let mut agent =
+        Agent { identity, store, servers, contexts, clusters: Arc::clone(&clusters), told: BTreeMap::new() };
     if agent.identity.certificate.is_none() {
         agent.join().await?;
     }
@@ -83,6 +88,7 @@ struct Agent {
     identity: Identity,
     store: Store,
     servers: Vec<String>,
+    contexts: Contexts,
     clusters: Arc<Clusters>,
     /// The last logged state of each cluster: the reason why it was refused, if it was.
     told: BTreeMap<String, Option<String>>,
@@ -92,8 +98,8 @@ impl Agent {
     async fn join(&mut self) -> Result<(), AgentError> {
         // Joining binds the token to this key, so store the key first. Exception: a wrong token must not overwrite a
         // working identity.
-        if self.store.load(&self.clusters).await?.is_none_or(|stored| stored.certificate.is_none()) {
-            self.store.save(&self.clusters, &self.identity).await?;
+        if self.store.load(&self.contexts).await?.is_none_or(|stored| stored.certificate.is_none()) {
+            self.store.save(&self.contexts, &self.identity).await?;
         }
         for _ in 1..JOIN_TRIES {
             match self.register().await {
@@ -160,6 +166,6 @@ impl Agent {
             }
             self.told.insert(name, refusal);
         }
-        self.store.save(&self.clusters, &self.identity).await
+        self.store.save(&self.contexts, &self.identity).await
     }
 }

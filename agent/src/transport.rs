@@ -1,30 +1,71 @@
-//! A client for three cases that kubectl supports and kube-client's own does not: a server whose certificate is its own
-//! CA, a SOCKS proxy with a password, and an X.509 version 1 client certificate.
+//! Builds the client of a kubeconfig's cluster, for the agent and for `hanse`. It takes the servers, certificates and
+//! proxies that client-go's `transport` takes; kube-client's own client does not.
+
+mod connector;
+mod proxy;
+mod tls;
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use hanse_trust::Verifier;
-use http::Uri;
-use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
-use hyper_util::client::legacy::connect::{Connection, HttpConnector};
-use hyper_util::client::proxy::matcher::Matcher;
-use hyper_util::rt::TokioExecutor;
-use kube_client::client::ConfigExt;
+use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX};
+use http::header::{AUTHORIZATION, PROXY_AUTHORIZATION, UPGRADE};
+use http::{HeaderMap, Request, Response, Uri};
+use hyper::body::Incoming;
+use hyper_util::client::legacy;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use kube_client::client::{Body, ConfigExt};
 use kube_client::{Client, Config};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore};
+use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tower::{BoxError, Service, ServiceBuilder};
+use serde_json::Value;
+use tower::{BoxError, ServiceBuilder};
 
-/// A client certificate with its chain, and its key.
-#[derive(Clone)]
-pub struct KeyPair {
-    /// PEM.
-    pub certificates: Vec<u8>,
-    /// PEM.
-    pub key: Vec<u8>,
+use crate::credentials::Credentials;
+use crate::error::explained;
+use crate::kubeconfig::decoded;
+use connector::Connector;
+
+/// A stream's connection gets a ping after this long a silence, and is closed if the answer takes longer than the second.
+const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(15));
+/// What a cluster may send of a stream ahead of its reader.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+
+/// A request's URL is longer than [`Uri`] can hold. Nothing was sent.
+#[derive(Debug, thiserror::Error)]
+#[error("the URL of the request has more than 65,534 bytes")]
+pub struct UrlTooLong;
+
+/// The settings for a server, from those of a self-contained cluster and user.
+///
+/// # Errors
+/// The server, the proxy or the authority cannot be used.
+pub fn config(cluster: &Value, user: &Value, server: &str) -> Result<Config, String> {
+    let bundle = decoded(cluster, "certificate-authority-data")?;
+    let is_insecure = cluster["insecure-skip-tls-verify"] == true;
+    if bundle.is_some() && is_insecure {
+        return Err("it has an authority and insecure-skip-tls-verify: remove one".to_owned());
+    }
+    let has_tls = bundle.is_some() || is_insecure || user["client-certificate-data"].is_string();
+    let url = url(server, if has_tls { "https" } else { "http" }).ok_or("its server is no URL")?;
+    let mut config = config_of_url(url, cluster["proxy-url"].as_str())?;
+    config.root_cert = bundle.as_deref().map(authorities);
+    config.accept_invalid_certs = is_insecure;
+    config.tls_server_name = cluster["tls-server-name"].as_str().map(str::to_owned);
+    Ok(config)
+}
+
+/// The settings for a URL, with the system's roots, and with the given proxy or else that of the environment.
+///
+/// # Errors
+/// The proxy is no URL.
+pub fn config_of_url(server: Uri, proxy: Option<&str>) -> Result<Config, String> {
+    let proxy = proxy.map(str::to_owned).or_else(|| proxy::of_environment(&server));
+    let mut config = Config::new(server);
+    // The URL is not shown: it can hold a password.
+    let parse = |proxy| url(proxy, "http").ok_or("the proxy is no URL: check proxy-url and HTTPS_PROXY");
+    config.proxy_url = proxy.as_deref().map(parse).transpose()?;
+    Ok(config)
 }
 
 /// The certificates of a PEM bundle, as [`Config::root_cert`] holds them. Like Go, it skips a block that it cannot read.
@@ -33,76 +74,91 @@ pub fn authorities(pem: &[u8]) -> Vec<Vec<u8>> {
     CertificateDer::pem_slice_iter(pem).flatten().map(|certificate| certificate.to_vec()).collect()
 }
 
-/// Builds a client without retries and timeouts. `identity` overrides the configuration's client certificate.
+/// Builds a client without retries and timeouts. Call it inside a runtime.
 ///
 /// # Errors
 /// A certificate, a key, the proxy or the credentials cannot be used.
-pub fn client(config: &Config, identity: Option<&KeyPair>) -> Result<Client, BoxError> {
-    let (tls, mut tcp) = (tls(config, identity)?, HttpConnector::new());
-    tcp.enforce_http(false);
-    let Some(url) = &config.proxy_url else { return over(tcp, tls, config) };
-    // The matcher takes user and password out of the URL.
-    let proxy = Matcher::builder().all(url.to_string()).build().intercept(&config.cluster_url);
-    let proxy = proxy.ok_or("the proxy's URL must begin with http://, https:// or socks5://")?;
-    if proxy.uri().scheme_str().is_some_and(|scheme| scheme.starts_with("socks")) {
-        let mut socks = SocksV5::new(proxy.uri().clone(), tcp);
-        if let Some((user, password)) = proxy.raw_auth() {
-            socks = socks.with_auth(user.to_owned(), password.to_owned());
-        }
-        return over(socks, tls, config);
-    }
-    let to_proxy = HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http();
-    let mut tunnel = Tunnel::new(proxy.uri().clone(), to_proxy.enable_http1().wrap_connector(tcp));
-    if let Some(authorization) = proxy.basic_auth() {
-        tunnel = tunnel.with_auth(authorization.clone());
-    }
-    over(tunnel, tls, config)
-}
-
-/// The name that the server's certificate must have.
-pub(crate) fn server_name(config: &Config) -> Result<ServerName<'static>, BoxError> {
-    let host = config.tls_server_name.as_deref().or(config.cluster_url.host()).unwrap_or_default();
-    Ok(ServerName::try_from(host.trim_matches(['[', ']']).to_owned())?)
-}
-
-fn tls(config: &Config, identity: Option<&KeyPair>) -> Result<ClientConfig, BoxError> {
-    let mut plain = config.clone();
-    // Without a bundle kube-client loads the system's roots, which a machine may lack.
-    if config.root_cert.is_some() || config.accept_invalid_certs || config.cluster_url.scheme_str() == Some("http") {
-        plain.root_cert = Some(Vec::new());
-    }
-    let mut tls = plain.rustls_client_config()?;
-    if let Some(bundle) = config.root_cert.as_ref().filter(|_| !config.accept_invalid_certs) {
-        let authorities: Vec<_> = bundle.iter().cloned().map(CertificateDer::from).collect();
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authorities.iter().cloned());
-        tls.dangerous().set_certificate_verifier(Verifier::new(roots, authorities)?);
-    }
-    if let Some(KeyPair { certificates, key }) = identity {
-        let chain = CertificateDer::pem_slice_iter(certificates).collect::<Result<Vec<_>, _>>();
-        let chain = chain.ok().filter(|chain| !chain.is_empty()).ok_or("the client certificate is not PEM")?;
-        let key = PrivateKeyDer::from_pem_slice(key).or(Err("the client key is not PEM, or is encrypted"))?;
-        let key = tls.crypto_provider().key_provider.load_private_key(key)?;
-        tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, key)));
-    }
-    Ok(tls)
-}
-
-fn over<C>(connector: C, tls: ClientConfig, config: &Config) -> Result<Client, BoxError>
-where
-    C: Service<Uri> + Clone + Send + Sync + 'static,
-    C::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
-    C::Future: Send + 'static,
-    C::Error: Into<BoxError>,
-{
-    let https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-    let https = https.with_server_name_resolver(FixedServerNameResolver::new(server_name(config)?));
-    let https = https.enable_http1().wrap_connector(connector);
+pub fn client(mut config: Config, credentials: &Credentials) -> Result<Client, String> {
+    config.auth_info = credentials.headers()?;
+    let server = Arc::new(Server::new(&config, credentials)?);
+    // kube-client's message can quote the output of an `auth-provider`'s command.
+    let authorization =
+        config.auth_layer().or(Err("its auth-provider gives no credentials: use a credential plugin"))?;
     let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
-        .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(hyper_util::client::legacy::Client::builder(TokioExecutor::new()).build(https));
-    Ok(Client::new(service, config.default_namespace.clone()))
+        .option_layer(authorization)
+        .layer(config.extra_headers_layer().map_err(explained)?)
+        .service_fn(move |request: Request<Body>| Box::pin(Arc::clone(&server).send(request)));
+    Ok(Client::new(service, config.default_namespace))
 }
+
+/// Whether a request is a watch.
+pub(crate) fn is_watch(target: &Uri) -> bool {
+    // The old form has a segment after `/api/v1` or `/apis/GROUP/VERSION`.
+    let at = if target.path().starts_with("/apis/") { 4 } else { 3 };
+    is_set(target, "watch") || target.path().split('/').nth(at) == Some("watch")
+}
+
+/// Reads a boolean parameter as the API server does.
+fn is_set(target: &Uri, flag: &str) -> bool {
+    parameter(target, flag).is_some_and(|value| value != "0" && !value.eq_ignore_ascii_case("false"))
+}
+
+/// The first value of a parameter of the query.
+pub(crate) fn parameter(target: &Uri, name: &str) -> Option<String> {
+    let mut pairs = form_urlencoded::parse(target.query()?.as_bytes());
+    pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+}
+
+fn url(text: &str, scheme: &str) -> Option<Uri> {
+    let (scheme, rest) = text.split_once("://").unwrap_or((scheme, text));
+    let url: Uri = format!("{}://{rest}", scheme.to_ascii_lowercase()).parse().ok()?;
+    url.host().is_some_and(|host| !host.is_empty()).then_some(url)
+}
+
+struct Server {
+    /// Its URL without user, query and last slash.
+    base: String,
+    /// What the URLs of the server and of its proxy add to each request.
+    headers: HeaderMap,
+    /// HTTP/1.1, so that a response that is not read delays no other.
+    requests: legacy::Client<Connector, Body>,
+    /// Each watch and each followed log has a connection of its own. It speaks HTTP/2 where the server does, because only a
+    /// ping finds a connection that a balancer has forgotten.
+    streams: legacy::Client<Connector, Body>,
+}
+
+impl Server {
+    fn new(config: &Config, credentials: &Credentials) -> Result<Self, String> {
+        let url = &config.cluster_url;
+        let host = url.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
+        let mut base = format!("{}://{host}", url.scheme_str().unwrap_or_default());
+        for segment in url.path().split('/').filter(|segment| !["", "."].contains(segment)) {
+            base.extend(["/", segment]);
+        }
+        let connector = Connector::new(config, credentials.identity.as_ref())?;
+        let mut headers = HeaderMap::new();
+        headers.extend(proxy::parsed(url).and_then(|url| Some((AUTHORIZATION, url.basic_auth()?.clone()))));
+        headers.extend(connector.proxy_authorization().map(|value| (PROXY_AUTHORIZATION, value)));
+        let mut builder = legacy::Client::builder(TokioExecutor::new());
+        builder.timer(TokioTimer::new()).pool_timer(TokioTimer::new());
+        builder.http1_max_buf_size(HEAD_BYTES_MAX as usize).http1_max_headers(HEADERS_MAX);
+        let requests = builder.build(connector.clone());
+        builder.pool_max_idle_per_host(0).http2_max_header_list_size(HEAD_BYTES_MAX);
+        builder.http2_keep_alive_interval(PING.0).http2_keep_alive_timeout(PING.1).http2_keep_alive_while_idle(true);
+        builder.http2_initial_stream_window_size(STREAM_WINDOW_BYTES);
+        Ok(Self { base, headers, requests, streams: builder.build(connector.offering_http2()) })
+    }
+
+    async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
+        let target = request.uri();
+        let is_stream = (is_watch(target) || is_set(target, "follow")) && !request.headers().contains_key(UPGRADE);
+        let url = format!("{}{}", self.base, target.path_and_query().map_or("/", |target| target.as_str()));
+        *request.uri_mut() = url.parse::<Uri>().or(Err(UrlTooLong))?;
+        request.headers_mut().extend(self.headers.clone());
+        let client = if is_stream { &self.streams } else { &self.requests };
+        Ok(client.request(request).await?)
+    }
+}
+
+#[cfg(test)]
+mod transport_test;

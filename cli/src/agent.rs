@@ -113,7 +113,8 @@ impl Agent {
         let name = invitation.as_ref().map_or(&self.name, |invitation| &invitation.name);
         let under = invitation.as_ref().map(|invitation| &invitation.under).or(self.under.as_ref());
         let runtime = tokio::runtime::Runtime::new().map_err(|error| ClientError::Refused(error.to_string()))?;
-        let plans = runtime.block_on(Box::pin(dry_run::plans(self.kubeconfig.as_deref(), &self.contexts, name)));
+        let plans =
+            runtime.block_on(Box::pin(dry_run::plans(self.kubeconfig.as_deref(), &self.contexts, name, &self.store())));
         // A credential plugin may hang.
         runtime.shutdown_background();
         let plans = plans?;
@@ -145,10 +146,7 @@ impl Agent {
         let options = Options {
             kubeconfig: self.kubeconfig.clone(),
             contexts: self.contexts.clone(),
-            store: self
-                .identity
-                .strip_prefix("secret:")
-                .map_or_else(|| Store::File((&self.identity).into()), |name| Store::Secret(escaped(name))),
+            store: self.store(),
             invitation: self.token.as_deref().map(Invitation::parse).transpose()?,
             under: self.under.as_ref().and_then(|under| join(None, under).ok()),
             servers: self.server.clone(),
@@ -167,6 +165,11 @@ impl Agent {
         // A credential plugin may hang.
         runtime.shutdown_background();
         ended
+    }
+
+    fn store(&self) -> Store {
+        let secret = self.identity.strip_prefix("secret:");
+        secret.map_or_else(|| Store::File((&self.identity).into()), |name| Store::Secret(escaped(name)))
     }
 
     fn invite_itself(&self) -> Result<Invitation, ClientError> {

@@ -3,7 +3,6 @@
 
 pub(crate) mod admin;
 mod connection;
-mod credentials;
 pub(crate) mod discovery;
 mod exchange;
 mod failover;
@@ -12,6 +11,7 @@ pub(crate) mod web;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hanse_agent::credentials::Credentials;
 use http::{Method, StatusCode};
 use kube_client::Client;
 use serde_json::Value;
@@ -20,7 +20,6 @@ use crate::client::ClientError;
 use crate::kubeconfig::regions::Region;
 use crate::kubeconfig::{Context, Kubeconfig};
 pub(crate) use connection::block_on;
-use credentials::Credentials;
 pub(crate) use exchange::download;
 
 const JSON: &str = "application/json";
@@ -49,6 +48,8 @@ struct Session {
     /// The context at the region that answers.
     reached: Option<Context>,
     credentials: Option<Credentials>,
+    /// Whether the server has answered the last credentials with 401.
+    is_refused: bool,
     /// By the server's URL.
     clients: Vec<(String, Client)>,
 }
@@ -192,7 +193,7 @@ impl Kube {
         let response = exchange::send(&self.client(context, request.server)?, request)?;
         // Resets the session, so that a long-running command reloads the kubeconfig and gets new credentials.
         if response.status() == StatusCode::UNAUTHORIZED {
-            *self.session() = Session::default();
+            *self.session() = Session { is_refused: true, ..Session::default() };
         }
         exchange::decode(request, &response)
     }
@@ -207,13 +208,14 @@ impl Kube {
             Some(credentials) => credentials,
             None => {
                 session.clients.clear();
-                session.credentials.insert(Credentials::of(context).map_err(wrong)?).clone()
+                let is_refused = std::mem::take(&mut session.is_refused);
+                session.credentials.insert(connection::credentials(context, is_refused).map_err(wrong)?).clone()
             }
         };
         if let Some((_, client)) = session.clients.iter().find(|(known, _)| known == server) {
             return Ok(client.clone());
         }
-        let client = connection::client(config, credentials).map_err(wrong)?;
+        let client = connection::client(config, &credentials).map_err(wrong)?;
         session.clients.push((server.to_owned(), client.clone()));
         Ok(client)
     }

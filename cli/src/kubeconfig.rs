@@ -5,18 +5,14 @@ mod update;
 mod user;
 pub(crate) mod write;
 
-use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use hanse_schema::value::items;
+use hanse_agent::kubeconfig::{self, KubeconfigError};
+pub(crate) use hanse_agent::kubeconfig::{decoded, extension};
 use serde_json::{Value, json};
-use serde_saphyr::DuplicateKeyPolicy;
 
 use crate::client::ClientError;
-use crate::yaml;
 
 /// The kubeconfig files that exist, in order of precedence: the first file that defines a name wins.
 pub(crate) struct Kubeconfig {
@@ -79,11 +75,11 @@ impl Kubeconfig {
             self.entry("context", name).ok_or_else(|| refused(format!("the kubeconfig has no context {name:?}")))?;
         let field = |field: &str| context[field].as_str().unwrap_or_default().to_owned();
         let cluster = self.entry("cluster", &field("cluster")).filter(|(_, cluster)| cluster["server"].is_string());
-        let (file, mut cluster) =
+        let (file, cluster) =
             cluster.ok_or_else(|| refused(format!("the context {name:?} has no cluster with a server")))?;
-        inline(file, &mut cluster, "certificate-authority")?;
+        let cluster = kubeconfig::self_contained_cluster(file, cluster)?;
         let user = match self.entry("user", &field("user")) {
-            Some((file, user)) => self_contained(file, user)?,
+            Some((file, user)) => kubeconfig::self_contained_user(file, user)?,
             None if field("user").is_empty() => json!({}),
             None => return Err(refused(format!("the kubeconfig has no user {:?}", field("user")))),
         };
@@ -92,12 +88,7 @@ impl Kubeconfig {
 
     /// A `cluster`, `user` or `context` without its empty fields, and the file that has it.
     fn entry(&self, kind: &str, name: &str) -> Option<(&Path, Value)> {
-        self.files.iter().find_map(|(path, content)| {
-            let entry = content[format!("{kind}s")].as_array()?.iter().rfind(|entry| entry["name"] == name)?;
-            let mut fields = entry[kind].as_object().cloned().unwrap_or_default();
-            fields.retain(|_, value| !value.is_null() && *value != "");
-            Some((path.as_path(), fields.into()))
-        })
+        self.files.iter().find_map(|(path, content)| Some((path.as_path(), kubeconfig::entry(content, kind, name)?)))
     }
 }
 
@@ -143,63 +134,22 @@ fn split_server(cluster: &Value) -> (&str, &str) {
     server.split_at(server.find("/services/").or_else(|| server.find("/clusters/")).unwrap_or(server.len()))
 }
 
-/// The content of a cluster's extension; null if there is none. kubectl and kcp's plugin keep extensions.
-pub(crate) fn extension<'a>(cluster: &'a Value, name: &str) -> &'a Value {
-    let own = items(&cluster["extensions"]).iter().find(|entry| entry["name"] == name);
-    own.map_or(&Value::Null, |entry| &entry["extension"])
-}
-
 /// Sets an extension of a cluster, which must be an object.
 pub(crate) fn set_extension(cluster: &mut Value, name: &str, content: Value) {
     *write::entry(cluster, "extension", name) = content;
 }
 
-/// The bytes of a field in base64, such as `client-key-data`.
-pub(crate) fn decoded(entry: &Value, field: &str) -> Result<Option<Vec<u8>>, String> {
-    let decode = |text| STANDARD.decode(text).or(Err(format!("{field} is not base64")));
-    entry[field].as_str().map(decode).transpose()
-}
-
-/// Reads the first YAML document of a file. Like kubectl, ignores the others.
 fn read(path: &Path) -> Result<Value, ClientError> {
-    let text = File::open(path).and_then(yaml::read_text);
-    let text = text.map_err(|source| ClientError::File { path: path.to_owned(), source })?;
-    let wrong = |why: &str| ClientError::Refused(format!("{} is no kubeconfig: {why}", path.display()));
-    match yaml::documents(&text, DuplicateKeyPolicy::LastWins).map_err(|why| wrong(&why))?.into_iter().next() {
-        None => Ok(json!({"apiVersion": "v1", "kind": "Config"})),
-        Some(content) if content.is_object() => Ok(content),
-        Some(_) => Err(wrong("it must have clusters, users and contexts")),
-    }
+    Ok(kubeconfig::read(path)?)
 }
 
-fn self_contained(file: &Path, mut user: Value) -> Result<Value, ClientError> {
-    inline(file, &mut user, "client-certificate")?;
-    inline(file, &mut user, "client-key")?;
-    if let Some(path) = user["tokenFile"].as_str() {
-        user["tokenFile"] = beside(file, path).to_string_lossy().into();
+impl From<KubeconfigError> for ClientError {
+    fn from(error: KubeconfigError) -> Self {
+        match error {
+            KubeconfigError::File { path, source } => Self::File { path, source },
+            KubeconfigError::Malformed { .. } => Self::Refused(error.to_string()),
+        }
     }
-    // A command without a slash is looked up in PATH.
-    if let Some(command) = user["exec"]["command"].as_str().filter(|command| command.contains('/')) {
-        user["exec"]["command"] = beside(file, command).to_string_lossy().into();
-    }
-    Ok(user)
-}
-
-/// Replaces a field that names a file by the file's content. Strips whitespace from content that is already inline.
-fn inline(file: &Path, entry: &mut Value, field: &str) -> Result<(), ClientError> {
-    let (named, data) = (entry.as_object_mut().and_then(|fields| fields.shift_remove(field)), format!("{field}-data"));
-    if let Some(text) = entry[&data].as_str() {
-        entry[&data] = text.split_ascii_whitespace().collect::<String>().into();
-    } else if let Some(path) = named.as_ref().and_then(Value::as_str).map(|path| beside(file, path)) {
-        entry[&data] = STANDARD.encode(fs::read(&path).map_err(|source| ClientError::File { path, source })?).into();
-    }
-    Ok(())
-}
-
-/// A path in a kubeconfig is relative to the directory of that file.
-fn beside(file: &Path, path: &str) -> PathBuf {
-    let joined = file.parent().unwrap_or(file).join(path);
-    std::path::absolute(&joined).unwrap_or(joined)
 }
 
 #[cfg(test)]

@@ -15,6 +15,13 @@ pub const ROLE: HeaderName = HeaderName::from_static("hanse-role");
 /// Each role includes those before it.
 pub const ROLES: [&str; 4] = ["view", "edit", "admin", "cluster-admin"];
 
+/// The longest head of a request or response on a data connection, or from a cluster. It has room for the tunnel's own
+/// headers beside the 1 MiB of a client.
+pub const HEAD_BYTES_MAX: u32 = (1 << 20) + (64 << 10);
+/// The most header lines of such a head. It is the most for which [`HeaderMap`] cannot be made to panic by names that
+/// collide: a fifth of its 32,768 places.
+pub const HEADERS_MAX: usize = 6_500;
+
 /// RFC 9110, section 7.6.1.
 const HOP_BY_HOP: [&str; 7] = ["connection", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade", "expect"];
 /// Name prefixes of the headers that state a request's user or origin.

@@ -9,9 +9,10 @@
 //! ```
 //!
 //! The crate knows neither sockets nor Kubernetes' objects. Reading order: [`message`], [`control`], [`headers`],
-//! [`splice`].
+//! [`short_reads`], [`splice`].
 
 pub mod control;
 pub mod headers;
 pub mod message;
+pub mod short_reads;
 pub mod splice;

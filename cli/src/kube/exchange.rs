@@ -3,7 +3,9 @@
 use std::io::Write;
 use std::time::Duration;
 
+use hanse_agent::credentials::Credentials;
 use hanse_agent::error::explained;
+use hanse_agent::transport;
 use http::header::{ACCEPT, CONTENT_TYPE, LOCATION, RETRY_AFTER, USER_AGENT, WARNING};
 use http::{Method, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Limited};
@@ -12,7 +14,6 @@ use kube_client::Client;
 use serde_json::Value;
 
 use super::connection::{self, block_on};
-use super::credentials::Credentials;
 use crate::client::ClientError;
 use crate::output::one_line;
 
@@ -106,10 +107,10 @@ pub(crate) fn download(url: &str) -> Result<Vec<u8>, ClientError> {
             target.scheme().zip(target.authority()).ok_or_else(|| wrong("it leads to no URL".to_owned()))?;
         let server = format!("{scheme}://{authority}");
         let config =
-            connection::of_url(server.parse().map_err(|error| wrong(explained(error)))?, None).map_err(wrong)?;
+            transport::config_of_url(server.parse().map_err(|error| wrong(explained(error)))?, None).map_err(wrong)?;
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let request = Request { server: &server, method: Method::GET, path, accept: "*/*", body: &Value::Null };
-        let response = send(&connection::client(config, Credentials::default()).map_err(wrong)?, &request)?;
+        let response = send(&connection::client(config, &Credentials::default()).map_err(wrong)?, &request)?;
         next = match response.headers().get(LOCATION).and_then(|location| location.to_str().ok()) {
             _ if response.status().is_success() => return Ok(response.into_body()),
             Some(path) if path.starts_with('/') => format!("{server}{path}"),

@@ -5,11 +5,11 @@
 use std::io::Write;
 use std::time::Duration;
 
+use hanse_agent::credentials::Credentials;
 use http::Method;
 use serde_json::Value;
 
 use super::connection::{self, block_on};
-use super::credentials::Credentials;
 use super::exchange::{self, Request};
 use crate::kubeconfig::Context;
 use crate::output::one_line;
@@ -45,7 +45,7 @@ fn probe_in_background(context: Context) -> std::thread::JoinHandle<Result<(), S
 /// Asks whether a server is ready. A daemon whose region has no leader, or that was removed, is not.
 fn probe(context: &Context) -> Result<(), String> {
     let server = context.server().0;
-    let client = connection::client(connection::config(context, server)?, Credentials::default())?;
+    let client = connection::client(connection::config(context, server)?, &Credentials::default())?;
     let request = Request { server, method: Method::GET, path: "/readyz", accept: "*/*", body: &Value::Null };
     block_on(Box::pin(async {
         match tokio::time::timeout(PROBE_TIMEOUT, exchange::once(&client, &request)).await {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hanse_agent::credentials::Credentials;
 use hanse_agent::error::explained;
 use hanse_agent::transport;
 use http::header::{ACCEPT, CONTENT_TYPE};
@@ -9,7 +10,6 @@ use http::{Request, StatusCode, Uri};
 use serde_json::Value;
 
 use super::connection::{self, block_on};
-use super::credentials::Credentials;
 use super::exchange::transfer;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,9 +21,9 @@ pub(crate) fn request(url: &str, authority: &str, form: Option<String>) -> Resul
     let send = || {
         let target: Uri = url.parse().map_err(explained)?;
         let host = target.authority().filter(|_| target.scheme_str() == Some("https")).ok_or("it is not HTTPS")?;
-        let mut config = connection::of_url(format!("https://{host}").parse().map_err(explained)?, None)?;
+        let mut config = transport::config_of_url(format!("https://{host}").parse().map_err(explained)?, None)?;
         config.root_cert = (!authority.is_empty()).then(|| transport::authorities(authority.as_bytes()));
-        let client = connection::client(config, Credentials::default())?;
+        let client = connection::client(config, &Credentials::default())?;
         let path = target.path_and_query().map_or("/", |path| path.as_str());
         let builder = match form {
             Some(_) => Request::post(path).header(CONTENT_TYPE, "application/x-www-form-urlencoded"),
