@@ -119,6 +119,7 @@ const FOLDER_LAYERS: &[(&str, &[&str])] = &[
             "host_name",
             "internal",
             "websocket",
+            "heads",
             "socket",
             "tcp",
             "window_updates",

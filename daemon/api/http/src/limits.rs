@@ -91,10 +91,12 @@ pub const REQUESTS_RESERVED: usize = 512;
 pub const WATCHES_MAX: usize = 65_536;
 /// Streams of one HTTP/2 connection. Above it the client waits.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 250;
-/// All headers of a request: long tokens fit, and 1,000 impersonated groups. Above it: 431.
-pub const HEADER_BYTES_MAX: u32 = 128 * 1024;
-/// Headers of one request: each impersonated group is one. Above it: 431.
-pub const HEADERS_MAX: usize = 2_048;
+/// The request line and all headers of a request, as in Go's net/http (`DefaultMaxHeaderBytes` and its slack). Above it:
+/// 431.
+pub const HEADER_BYTES_MAX: u32 = (1 << 20) + 4_096;
+/// The header names of one request; over HTTP/1.1, and to a mounted cluster, its header lines. Above it: 431. With more
+/// than 6,553 names, an [`http::HeaderMap`] can be made to panic by names that collide.
+pub const HEADERS_MAX: usize = 6_400;
 /// The send buffer of one HTTP/2 stream. A client that does not read is sent no more.
 pub const STREAM_BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// The receive window of an HTTP/2 connection, at least and at most. Between them it follows the memory limit.
@@ -109,8 +111,8 @@ pub(crate) const TOO_LARGE_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub(crate) const UNREAD_BYTES_MAX: usize = 256 * 1024;
 /// One stored object. Above it: 413.
 pub const OBJECT_BYTES_MAX: usize = 1_572_864;
-/// The path and query of a request. Above it: 414.
-pub const TARGET_BYTES_MAX: usize = 16 * 1024;
+/// The path and query of a request: the most that an [`http::Uri`] holds. Above it: 414.
+pub const TARGET_BYTES_MAX: usize = 65_534;
 
 /// The timeout of a TLS handshake. After it, the connection is dropped.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -160,8 +162,8 @@ pub const DELETE_BATCH_MAX: usize = 256;
 /// Maximum attempts for a generated name, a CRD creation or a workspace move that conflicts with concurrent writes.
 /// After it: 409.
 pub const ATTEMPTS_MAX: usize = 8;
-/// The header frame of a forwarded request.
-pub const FORWARDED_HEADER_BYTES_MAX: usize = 256 * 1024;
+/// The header frame of a forwarded request or its response. A byte of a header that is not UTF-8 takes three.
+pub const FORWARDED_HEADER_BYTES_MAX: usize = 4 << 20;
 /// The total size of one response's warnings. As upstream, those beyond 4 KiB are dropped.
 pub(crate) const WARNING_BYTES_MAX: usize = 4 * 1024;
 

@@ -115,8 +115,8 @@ pub enum ApiError {
     ExpiredContinue(String, String),
     /// 413: the body, or the object, is too large.
     TooLarge(String),
-    /// 414: the target is too long.
-    TargetTooLong,
+    /// 431: the request has more headers than [`crate::limits::HEADERS_MAX`].
+    TooManyHeaders,
     /// 415: the body's media type is not served.
     UnsupportedMediaType(String),
     /// 422: the object breaks a rule. Group, kind, name, causes.
@@ -203,7 +203,7 @@ impl ApiError {
             | Self::ApplyConflict(..) => 409,
             Self::Expired(_) | Self::ExpiredContinue(..) => 410,
             Self::TooLarge(_) => 413,
-            Self::TargetTooLong => 414,
+            Self::TooManyHeaders => 431,
             Self::UnsupportedMediaType(_) => 415,
             Self::Invalid(..) | Self::Inapplicable => 422,
             Self::TooManyRequests(_) => 429,
@@ -215,7 +215,7 @@ impl ApiError {
         }
     }
 
-    /// The machine-readable reason. Upstream has none for 414 and 501.
+    /// The machine-readable reason. Upstream has none for 431 and 501.
     #[must_use]
     pub fn reason(&self) -> &str {
         match self {
@@ -237,7 +237,7 @@ impl ApiError {
             Self::Unavailable(_) | Self::OutOfReach(_) => "ServiceUnavailable",
             Self::Timeout(_) | Self::TooLargeResourceVersion { .. } => "Timeout",
             Self::StorageFull(_) => "InsufficientStorage",
-            Self::TargetTooLong | Self::NotImplemented(_) | Self::Unknown(_) => "",
+            Self::TooManyHeaders | Self::NotImplemented(_) | Self::Unknown(_) => "",
         }
     }
 
@@ -285,7 +285,7 @@ impl ApiError {
                 format!("Operation cannot be fulfilled on {} {}: {why}", subject.qualified(), quote(&subject.name))
             }
             Self::TooLarge(text) => format!("Request entity too large: {text}"),
-            Self::TargetTooLong => "the path and query of the request are too long".to_owned(),
+            Self::TooManyHeaders => format!("the request has more than {} headers", crate::limits::HEADERS_MAX),
             Self::Invalid(group, kind, name, causes) => invalid_message(&qualified(group, kind), name, causes),
             Self::Inapplicable => "the server rejected our request due to an error in our request".to_owned(),
             Self::Internal(text) => format!("Internal error occurred: {text}"),
@@ -590,7 +590,7 @@ mod tests {
             "Request entity too large: limit is 1",
             None,
         );
-        check(&ApiError::TargetTooLong, 414, "", "the path and query of the request are too long", None);
+        check(&ApiError::TooManyHeaders, 431, "", "the request has more than 6400 headers", None);
         check(&ApiError::UnsupportedMediaType("what".into()), 415, "UnsupportedMediaType", "what", None);
         check(
             &ApiError::Inapplicable,

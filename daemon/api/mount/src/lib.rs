@@ -21,6 +21,7 @@ pub mod concurrency_limit;
 pub mod object;
 pub mod presence;
 pub mod reconciler;
+pub mod redirect;
 pub mod tunnel;
 pub mod tunnels;
 pub mod watch;

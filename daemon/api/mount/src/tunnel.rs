@@ -7,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use hanse_tunnel::control::{Ended, converse};
-use hanse_tunnel::headers::passing;
+use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX, passing};
 use hanse_tunnel::message::{Dial, IDLE_MAX, Report};
+use hanse_tunnel::short_reads::ShortReads;
 use hanse_tunnel::splice::splice;
 use http::StatusCode;
 use http::header::UPGRADE;
@@ -26,8 +27,6 @@ use hanse_api_http::body::{Body, BodyError, Duplex, Response};
 const IDLE_CONNECTIONS_MAX: usize = 256;
 /// With fewer idle connections, the tunnel asks the agent for another, so that a request rarely waits for a handshake.
 const SPARE_CONNECTIONS: usize = 2;
-/// The read buffer of a data connection, which also limits the headers of a response.
-const BUFFER_BYTES_MAX: usize = 32 << 10;
 /// The number of times that a request asks for a connection, and the timeout of each attempt.
 const DIALS_MAX: usize = 4;
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,8 +91,8 @@ impl Tunnel {
         let gone = self.gone();
         let serve = |connection| async move {
             let mut builder = http1::Builder::new();
-            builder.max_buf_size(BUFFER_BYTES_MAX);
-            let Ok((sender, driver)) = builder.handshake(TokioIo::new(connection)).await else { return };
+            builder.max_buf_size(HEAD_BYTES_MAX as usize).max_headers(HEADERS_MAX);
+            let Ok((sender, driver)) = builder.handshake(TokioIo::new(ShortReads(connection))).await else { return };
             self.give_back(sender);
             drop(driver.with_upgrades().await);
         };

@@ -32,6 +32,11 @@ impl Activity {
         Busy(Arc::clone(self))
     }
 
+    /// The number of the next request, while none is in flight.
+    pub(super) fn awaited(&self) -> Option<u64> {
+        Some(self.begun.load(Ordering::Relaxed)).filter(|begun| *begun == self.ended.load(Ordering::Relaxed))
+    }
+
     /// Completes when the connection has been idle for its timeout, counted from this call.
     pub(super) async fn idle(&self, limits: &ConnectionLimits, mut crowded: watch::Receiver<bool>) {
         let (mut ended, mut since) = (self.ended.load(Ordering::Relaxed), Instant::now());

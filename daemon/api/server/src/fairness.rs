@@ -168,7 +168,7 @@ impl Fairness {
     ) -> Result<Response, ApiError> {
         let Some(pools) = &self.pools else { return work.await };
         let (user, workspace, _) = self.flows.of(class, &self.shares);
-        let buffers = pools.admit_mounted(&user, &workspace)?;
+        let buffers = pools.admit_mounted(class, &user, &workspace)?;
         let response = memory::scope(Some(pools.request(&user, &workspace)), work).await?;
         let unread = pools.request(&user, &workspace);
         Ok(response.map(|stream| unread.paced(stream, 0, false).holding((buffers, user, workspace))))

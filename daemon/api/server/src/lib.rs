@@ -34,6 +34,7 @@ mod activity;
 pub mod api;
 pub mod config;
 pub mod fairness;
+mod heads;
 pub mod health;
 mod host_name;
 mod internal;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use hanse_tunnel::short_reads::ShortReads;
 use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -16,13 +17,14 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::activity::Activity;
 use crate::api::{Api, ReservedConnection};
+use crate::heads::{self, Heads};
 use crate::socket::Socket;
 use crate::tcp::Tcp;
 use hanse_api_authn::certificate::KeyPossession;
@@ -95,6 +97,7 @@ impl Api {
         mut shutdown: watch::Receiver<bool>,
     ) {
         let (mut connections, crowded) = (JoinSet::new(), watch::Sender::new(false));
+        let heads = heads::budget();
         loop {
             // Hysteresis: each change wakes all connections, so the crowded state ends only well below the limit.
             let is_crowded = connections.len() >= limits.max - if *crowded.borrow() { limits.max / 16 } else { 0 };
@@ -110,7 +113,7 @@ impl Api {
                     Ok((stream, _)) => {
                         self.services().metrics.connections_accepted.count();
                         let acceptor = TlsAcceptor::from(Arc::clone(&tls.borrow()));
-                        let place = ConnectionPermit { limits, crowded: crowded.subscribe(), is_reserved: connections.len() >= limits.max };
+                        let place = ConnectionPermit { limits, crowded: crowded.subscribe(), is_reserved: connections.len() >= limits.max, heads: Arc::clone(&heads) };
                         connections.spawn(connection(Arc::clone(&self), acceptor, stream, place));
                     }
                     Err(error) => {
@@ -148,6 +151,8 @@ struct ConnectionPermit {
     limits: ConnectionLimits,
     crowded: watch::Receiver<bool>,
     is_reserved: bool,
+    /// The listener's budget for long heads.
+    heads: Arc<Semaphore>,
 }
 
 async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, stalled: Duration) -> std::io::Result<TlsStream<Tcp>> {
@@ -200,7 +205,8 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
     });
     let builder = builder();
     let mut socket = Socket::new(stream);
-    let served = builder.serve_connection_with_upgrades(TokioIo::new(socket.clone()), service);
+    let io = Heads::new(ShortReads(socket.clone()), Arc::clone(activity), Arc::clone(&place.heads));
+    let served = builder.serve_connection_with_upgrades(TokioIo::new(io), service);
     tokio::pin!(served);
     let stopped = async {
         tokio::select! {
@@ -217,6 +223,7 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
     match result.flatten() {
         Some(Ok(())) => {
             if let Ok((upgrade, serve)) = upgrades.try_recv() {
+                let _no_further_head = activity.begin();
                 socket.end_gathering();
                 if let (Ok(()), Ok(connection)) = (socket.flush().await, upgrade.await) {
                     // The connection closes when its new owner drops it.
@@ -250,7 +257,7 @@ fn builder() -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
         .max_headers(HEADERS_MAX)
-        .max_buf_size(HEADER_BYTES_MAX as usize + 16 * 1024);
+        .max_buf_size(HEADER_BYTES_MAX as usize);
     let (least, most) = RECEIVE_WINDOW_BYTES;
     let window = u32::try_from(Part::Connection.bytes()).unwrap_or(most).clamp(least, most);
     builder

@@ -1,14 +1,17 @@
 //! The wire encoding of the headers of a forwarded request and its response. Bodies are sent in separate frames.
 //!
 //! A header frame is one version byte followed by a postcard struct. It comes from an authenticated peer, but is
-//! validated like any input: every field has a limit, and a malformed frame is an error, never a panic.
+//! validated like any input: it has limits, and a malformed frame is an error, never a panic. Release 0.3 has the same
+//! encoding and lower limits, and refuses a frame above them.
+
+use std::collections::HashSet;
 
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 
 use crate::federation::{ClientCredentials, ForwardedRequest, ForwardedResponse, Purpose, Secret};
 use crate::headers::IMPERSONATE;
-use crate::limits::{FORWARDED_HEADER_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
+use crate::limits::{FORWARDED_HEADER_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
 
 /// A header frame that is malformed or exceeds a limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,8 +22,10 @@ const VERSION: u8 = 1;
 /// The same encoding, for a request that impersonates. A daemon that knows only version 1 would drop those headers and
 /// act with the sender's own permissions. It rejects this version instead.
 const IMPERSONATING: u8 = 2;
-const METHOD_BYTES_MAX: usize = 16;
-const HEADER_VALUE_BYTES_MAX: usize = 16 * 1024;
+/// Room for what a daemon adds to a client's request: an id in place of a path, and its own headers.
+const ADDED_MAX: usize = 128;
+/// HTTP/2 counts 32 bytes for each line beside its name and value.
+const HEADER_LINES_MAX: usize = HEADER_BYTES_MAX as usize / 32;
 const CERTIFICATES_MAX: usize = 8;
 const CERTIFICATE_BYTES_MAX: usize = 16 * 1024;
 
@@ -164,19 +169,13 @@ fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, HeadError> 
 }
 
 fn check_head(forwarded: &ForwardedRequest) -> Result<(), HeadError> {
-    if forwarded.method.len() > METHOD_BYTES_MAX {
-        return Err(HeadError("the method is too long"));
-    }
-    if forwarded.target.len() > TARGET_BYTES_MAX {
+    if forwarded.target.len() > TARGET_BYTES_MAX + ADDED_MAX {
         return Err(HeadError("the target is too long"));
     }
     if forwarded.body.len() > REQUEST_BYTES_MAX {
         return Err(HeadError("the body is too large"));
     }
     match &forwarded.credentials {
-        ClientCredentials::Token(token) if token.expose().len() > HEADER_VALUE_BYTES_MAX => {
-            Err(HeadError("the token is too long"))
-        }
         ClientCredentials::Certificate(chain)
             if chain.len() > CERTIFICATES_MAX || chain.iter().any(|der| der.len() > CERTIFICATE_BYTES_MAX) =>
         {
@@ -187,8 +186,8 @@ fn check_head(forwarded: &ForwardedRequest) -> Result<(), HeadError> {
 }
 
 fn check_headers(headers: &[(String, String)]) -> Result<(), HeadError> {
-    let too_long = |(name, value): &(String, String)| name.len() > 256 || value.len() > HEADER_VALUE_BYTES_MAX;
-    if headers.len() > HEADERS_MAX || headers.iter().any(too_long) {
+    let names = || headers.iter().map(|(name, _)| name).collect::<HashSet<_>>().len();
+    if headers.len() > HEADER_LINES_MAX || (headers.len() > HEADERS_MAX && names() > HEADERS_MAX + ADDED_MAX) {
         return Err(HeadError("the headers are too large"));
     }
     Ok(())
@@ -243,9 +242,13 @@ mod tests {
         let mut bytes = good.encode_head().unwrap().to_vec();
         bytes[0] = 3;
         assert!(ForwardedRequest::decode(&bytes, Bytes::new()).is_err());
-        let long = ForwardedRequest { target: "x".repeat(17 * 1024), ..good.clone() };
+        let long = ForwardedRequest { target: "x".repeat(65 * 1024), ..good.clone() };
         assert!(long.encode_head().is_err());
-        let token = forwarded(ClientCredentials::Token(Secret::new(&"x".repeat(17 * 1024))), Purpose::Plain);
+        let token = forwarded(ClientCredentials::Token(Secret::new(&"x".repeat(1 << 20))), Purpose::Plain);
+        assert_eq!(ForwardedRequest::decode(&token.encode_head().unwrap(), token.body.clone()).unwrap(), token);
+        let headers = (0..7_000).map(|name| (name.to_string(), String::new())).collect();
+        assert!(ForwardedRequest { headers, ..good.clone() }.encode_head().is_err());
+        let token = forwarded(ClientCredentials::Token(Secret::new(&"x".repeat(4 << 20))), Purpose::Plain);
         assert!(token.encode_head().is_err());
         let large = ForwardedRequest { body: Bytes::from(vec![0; 4 << 20]), ..good };
         assert!(large.encode_head().is_err());

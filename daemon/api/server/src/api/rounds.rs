@@ -23,7 +23,7 @@ use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::received_headers;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, moving};
-use hanse_api_http::limits::{ATTEMPTS_MAX, TARGET_BYTES_MAX};
+use hanse_api_http::limits::{ATTEMPTS_MAX, HEADERS_MAX};
 use hanse_api_http::request::{Request, Target};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::ApiError;
@@ -53,12 +53,12 @@ impl Api {
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
     ) -> Result<Response, ApiError> {
+        if parts.headers.keys_len() > HEADERS_MAX {
+            return Err(ApiError::TooManyHeaders);
+        }
         let handshake = Handshake::of(&mut parts.headers);
         let headers = &Arc::new(std::mem::take(&mut parts.headers));
         let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
-        if path.len() + query.len() > TARGET_BYTES_MAX {
-            return Err(ApiError::TargetTooLong);
-        }
         let request = self.parse(&parts.method, path, query);
         let handshake =
             handshake.filter(|_| request.as_ref().is_ok_and(|request| request.is_watch() && !request.is_tunneled()));

@@ -17,6 +17,8 @@ pub(crate) struct Class<'a> {
     /// A request for a single Lease. It never queues behind other kinds of request, even when forwarded.
     pub(super) is_lease: bool,
     pub(super) is_watch: bool,
+    /// The memory of its URL and headers beyond the usual.
+    pub(super) head_bytes: usize,
 }
 
 /// A priority level. Levels share no permits: a request holds its permit while it waits for another region, so sharing
@@ -34,6 +36,13 @@ pub(super) enum Level {
 
 /// The concurrency limit of each [`Level`].
 pub(super) const SEATS: [usize; 4] = [1_024, 256, 512, 256];
+
+/// What every request's memory includes for its URL and headers.
+const USUAL_HEAD_BYTES: usize = 16 << 10;
+/// What a header line costs beside its text.
+const LINE_BYTES: usize = 32;
+/// A head is read, parsed, and perhaps forwarded.
+const HEAD_COPIES: usize = 3;
 
 impl<'a> Class<'a> {
     /// Whether the request never waits.
@@ -61,7 +70,11 @@ impl<'a> Class<'a> {
             RouteTarget::Elsewhere(located) => (Level::Forwarded, Some(located.cluster.clone())),
             RouteTarget::Host | RouteTarget::Wildcard => (Level::Forwarded, None),
         };
-        Self { level, cluster, sender, is_lease, is_watch: authenticated.request.is_watch() }
+        let AuthenticatedRequest { request, headers, .. } = authenticated;
+        let lines = headers.iter().map(|(name, value)| LINE_BYTES + name.as_str().len() + value.len()).sum::<usize>();
+        let head_bytes =
+            (request.rest.len() + request.raw_query.len() + lines).saturating_sub(USUAL_HEAD_BYTES) * HEAD_COPIES;
+        Self { level, cluster, sender, is_lease, is_watch: request.is_watch(), head_bytes }
     }
 
     /// The key of the user's flow. Tenants choose the names of their service accounts and certificates, so a name alone

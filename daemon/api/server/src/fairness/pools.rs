@@ -29,7 +29,7 @@ impl Pools {
         } else {
             (self.request(user, workspace), REQUEST_BYTES)
         };
-        charge.grow(bytes).map(|()| charge)
+        charge.grow(bytes + class.head_bytes).map(|()| charge)
     }
 
     /// Hands the charge to the response. One that is no stream carries it as an extension until it is compressed.
@@ -57,9 +57,9 @@ impl Pools {
     }
 
     /// Reserves the buffers of a request to a mounted cluster. Any of these may stay open, so they count as watches.
-    pub(super) fn admit_mounted(&self, user: &Flow, workspace: &Flow) -> Result<Charge, ApiError> {
+    pub(super) fn admit_mounted(&self, class: &Class<'_>, user: &Flow, workspace: &Flow) -> Result<Charge, ApiError> {
         let charge = self.watches.charge(&user.watch_memory, &workspace.watch_memory);
-        charge.grow(MOUNTED_BYTES).map(|()| charge)
+        charge.grow(MOUNTED_BYTES + class.head_bytes).map(|()| charge)
     }
 
     pub(super) fn refusals(&self) -> u64 {

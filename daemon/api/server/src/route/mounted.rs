@@ -23,11 +23,13 @@ use hanse_api_context::services::Services;
 use hanse_api_http::body::{Body, BodyError, Response};
 use hanse_api_http::federation::envelope::{all_headers, forwarded_response};
 use hanse_api_http::federation::{ForwardError, ForwardedRequest, Purpose};
+use hanse_api_http::limits::HEADERS_MAX;
 use hanse_api_http::request::{Request, Target};
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
 use hanse_api_mount::object::Mount;
 use hanse_api_mount::presence::Presence;
+use hanse_api_mount::redirect;
 use hanse_api_mount::tunnel::SendError;
 use hanse_api_mount::watch::whole_events;
 
@@ -85,6 +87,10 @@ pub(super) async fn respond(
     }
     if !stays_below(rest) {
         return Err(ApiError::BadRequest("the path must not hold `..`".to_owned()));
+    }
+    // The tunnel speaks HTTP/1.1.
+    if authenticated.headers.len() > HEADERS_MAX {
+        return Err(ApiError::TooManyHeaders);
     }
     let path = path.as_str().to_owned();
     if inactive::is_deleted(&services.federation.local().read_local(), cluster) {
@@ -191,8 +197,10 @@ impl MountRequest<'_> {
     /// Keeps a redirect inside the cluster. Clients follow one with their credentials for Hanse (as in CVE-2022-3172).
     fn located(&self, mut response: Response) -> Result<Response, ApiError> {
         let Some(location) = response.headers_mut().remove(LOCATION) else { return Ok(response) };
-        let inside = location.to_str().ok().filter(|location| stays_below(location));
-        match inside.and_then(|location| format!("/clusters/{}{location}", self.path).try_into().ok()) {
+        let (root, path) = (format!("/clusters/{}", self.path), &self.authenticated.request.rest);
+        let inside =
+            str::from_utf8(location.as_bytes()).ok().and_then(|location| redirect::inside(&root, path, location));
+        match inside.and_then(|location| location.try_into().ok()) {
             Some(location) => drop(response.headers_mut().insert(LOCATION, location)),
             None if response.status().is_redirection() => {
                 return Err(ApiError::ForbiddenPath(format!(

@@ -106,8 +106,8 @@ async fn bodies_have_limits_and_forms() {
     let lease = json!({"metadata": {"name": "l"}, "spec": {"holderIdentity": "x".repeat(1_600_000)}});
     let large = region.post("/apis/coordination.k8s.io/v1/namespaces/default/leases", &lease).await;
     assert!(large.failure(413).starts_with("Request entity too large: the object has 16"), "{large:?}");
-    let long = format!("GET {MAPS}?labelSelector={}", "x".repeat(17 * 1024));
-    assert_eq!(region.send(&long, &[], "").await.status, 414);
+    let long = format!("GET {MAPS}?labelSelector={}", ["a"; 30_000].join(","));
+    assert_eq!(region.send(&long, &[], "").await.status, 200);
 }
 
 #[tokio::test]

@@ -274,3 +274,16 @@ async fn yaml_that_is_refused_for_the_punctuation_in_a_string_passes_as_json() {
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "csv"}, "data": {"a": text}});
     region.send(&line, &headers, map.to_string()).await.expect(201);
 }
+
+#[tokio::test]
+async fn the_long_head_of_a_watch_counts_while_it_is_open() {
+    let (region, line, padding) = (small_region().await, format!("GET {MAPS}?watch"), "x".repeat(200_000));
+    let open = async |user| region.api.respond(request(&line, &[user, ("x", &padding)], ""), None).await;
+    let mut held = Vec::new();
+    for _ in 0..4 {
+        held.push(open(ALICE).await);
+    }
+    assert_eq!([held[0].status(), held[3].status()], [200, 429]);
+    drop(held);
+    assert_eq!(open(ALICE).await.status(), 200);
+}

@@ -178,6 +178,25 @@ async fn respond(stream: &mut Stream) -> String {
 }
 
 #[tokio::test]
+async fn a_head_of_http1_may_have_a_mebibyte() {
+    let server = serve().await;
+    for (query_bytes, padding, status) in [
+        (65_000, format!("x: {}\r\n", "x".repeat(980_000)), 200),
+        (0, "x: x\r\n".repeat(6_000), 200),
+        (0, format!("x: {}\r\n", "x".repeat(1_100_000)), 431),
+        (0, "x: x\r\n".repeat(7_000), 431),
+        (66_000, String::new(), 414),
+    ] {
+        let (mut stream, query) = (connect(&server, b"http/1.1").await, "q".repeat(query_bytes));
+        let head = format!("GET /version?{query} HTTP/1.1\r\nhost: localhost\r\n{padding}\r\n");
+        stream.write_all(head.as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        let response = respond(&mut stream).await;
+        assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+    }
+}
+
+#[tokio::test]
 async fn a_refused_write_leaves_its_connection_open() {
     let server = serve().await;
     let mut stream = connect(&server, b"http/1.1").await;
