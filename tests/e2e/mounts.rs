@@ -1,6 +1,8 @@
 //! Mounted clusters while their agent fails. The tour has real clusters; here a stand-in shows what arrives.
 
 mod identity;
+mod kubeconfigs;
+mod limits;
 
 use std::time::{Duration, Instant};
 
@@ -54,6 +56,43 @@ async fn expect_away(clients: &[Client], words: &str) -> Result<()> {
         ensure!(answer.status == 503 && answer.json()["message"].to_string().contains(words), "{answer:?}");
     }
     Ok(())
+}
+
+/// Lets the relay's open connections die in silence. New ones work.
+async fn forget_connections(relay: &Relay) {
+    relay.cut.send_replace(true);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    relay.cut.send_replace(false);
+}
+
+/// Expects a watch to end before kubectl's would, which waits 45 s for a dead connection.
+async fn ends(watch: &mut Watch) -> Result<()> {
+    let began = Instant::now();
+    while watch.next_within(Duration::from_secs(45)).await?.is_some() {
+        ensure!(began.elapsed() < Duration::from_secs(45), "a watch goes on");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "slow: waits for a dead connection to be noticed"]
+fn a_watch_without_pings_ends_after_its_timeout_or_a_failed_probe() -> Result<()> {
+    let federation = Federation::up("eu", 1)?;
+    runtime()?.block_on(async {
+        let (clusters, clients) = (Clusters::start()?, [federation.client("eu-1")?]);
+        let relay = Relay::to(vec![clusters.address.to_string()]).await?;
+        let relayed = relay.url.trim_start_matches("https://");
+        let kubeconfig = clusters.kubeconfig(&["prod"]).replace(&clusters.address.to_string(), relayed);
+        let _agent = Agent::start(&federation, "a", &kubeconfig, &[])?;
+        served(&clients).await?;
+        let mut endless = clients[0].watch(&format!("{PODS}?watch")).await?;
+        let mut timed = clients[0].watch(&format!("{PODS}?watch&timeoutSeconds=1")).await?;
+        ensure!(timed.next().await?.is_some() && endless.next().await?.is_some());
+        ends(&mut timed).await?;
+        forget_connections(&relay).await;
+        ends(&mut endless).await?;
+        served(&clients).await
+    })
 }
 
 /// Reads and writes for ever. Only a write may stay unanswered.

@@ -123,6 +123,7 @@ impl Client {
         let host = self.access.address.rsplit_once(':').map_or(self.access.address.as_str(), |(host, _)| host);
         let tls = self.tls.connect(ServerName::try_from(host.to_owned())?, tcp).await?;
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
+            .max_header_list_size(2 << 20)
             .initial_stream_window_size(1 << 20)
             .initial_connection_window_size(16 << 20)
             .handshake(TokioIo::new(tls))

@@ -2,7 +2,7 @@
 //!
 //! A watch sends an event each second, in two pieces. A log sends a line each 100 ms, or with `?flood` as much as is taken.
 //! With `&quiet` they send an event a minute and a line a second.
-//! `?location=` redirects. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
+//! `?location=` redirects, and `?padding` has 1 MB of headers. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
 //! that drops impersonation. Everything else is answered with the request's path and headers.
 
 use std::convert::Infallible;
@@ -26,7 +26,8 @@ type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Result<Frame<Bytes
 
 /// It ends with this value.
 pub struct Clusters {
-    address: SocketAddr,
+    /// Where it listens, without TLS.
+    pub address: SocketAddr,
     _task: JoinSet<()>,
 }
 
@@ -45,6 +46,8 @@ impl Clusters {
             while let Ok((stream, _)) = listener.accept().await {
                 connections.spawn(
                     hyper::server::conn::http1::Builder::new()
+                        .max_buf_size(2 << 20)
+                        .max_headers(8_000)
                         .serve_connection(TokioIo::new(stream), service_fn(answer)),
                 );
             }
@@ -73,6 +76,10 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {
     if let Some(location) = query.strip_prefix("location=") {
         return Ok(answer.status(307).header("location", location).body(Either::Left(Full::default()))?);
     }
+    if query == "padding" {
+        let padded = (0..200).fold(answer, |answer, _| answer.header("x-padding", "p".repeat(5_000)));
+        return Ok(padded.body(Either::Left(Full::default()))?);
+    }
     if head.uri.path().ends_with("/selfsubjectreviews") {
         let impersonated = head.headers.get("impersonate-user").filter(|_| !head.uri.path().starts_with("/fronted/"));
         let user = impersonated.map_or(Ok("agent"), http::HeaderValue::to_str)?;
@@ -84,7 +91,7 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {
         .map(|(name, value)| format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())))
         .collect();
     Ok(answer.body(match query {
-        "watch" => endless(&[b"{\"type\":", b"\"BOOKMARK\"}\n"], 500),
+        "watch" | "watch&timeoutSeconds=1" => endless(&[b"{\"type\":", b"\"BOOKMARK\"}\n"], 500),
         "follow" => endless(&[b"\"a line\"\n"], 100),
         "watch&quiet" => endless(&[b"{\"type\":\"BOOKMARK\"}\n"], 60_000),
         "follow&quiet" => endless(&[b"\"a line\"\n"], 1_000),
