@@ -1,5 +1,6 @@
 //! Mounted clusters while their agent fails. The tour has real clusters; here a stand-in shows what arrives.
 
+mod by_url;
 mod identity;
 mod kubeconfigs;
 mod limits;

@@ -25,6 +25,10 @@ pub(crate) fn mirrored(state: &State, id: &ClusterId, description: &Value, wall_
     }
     let old = parse(&content);
     let mut new = old.clone();
+    // A mount that is not ready keeps its workspace unavailable.
+    let is_away = |condition: &Value| condition["type"] == "WorkspaceMountReady" && condition["status"] == "False";
+    let is_away = phase == "Ready" && old["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(is_away));
+    let phase = if is_away { "Unavailable" } else { phase };
     set_phase(&mut new, phase);
     copy_lists(&mut new, description);
     if description["spec"]["initializers"].is_array() {
@@ -44,7 +48,7 @@ pub(crate) fn mirrored(state: &State, id: &ClusterId, description: &Value, wall_
             }
         };
         // A write of the Workspace drops a condition that every region adds by itself.
-        if !(phase == "Ready" && old["status"]["phase"] == phase) {
+        if !((phase == "Ready" || is_away) && old["status"]["phase"] == phase) {
             set_condition(&mut new, &condition, wall_ms);
         }
     }

@@ -75,6 +75,11 @@ impl State {
         self.mounting.contains(id)
     }
 
+    /// The workspaces for which [`State::may_be_mount`] holds.
+    pub fn possible_mounts(&self) -> impl Iterator<Item = &ClusterId> {
+        self.mounting.iter()
+    }
+
     /// Like [`State::project`], for all nodes. Needed when the fields that the region adds to every Workspace have
     /// changed.
     pub(crate) fn project_all(&mut self) {

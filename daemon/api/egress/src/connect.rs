@@ -134,7 +134,7 @@ pub(crate) async fn connect(
 }
 
 /// Resolves the host. A thread that waits for an unresponsive name server holds its permit until it finishes.
-async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<SocketAddr>, Fault> {
+pub(crate) async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<SocketAddr>, Fault> {
     let (host, port) = (endpoint.host().to_owned(), endpoint.port());
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(address, port)]);
@@ -154,7 +154,7 @@ async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<Soc
 }
 
 /// Connects to the first address that is allowed and reachable.
-async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Result<TcpStream, Fault> {
+pub(crate) async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Result<TcpStream, Fault> {
     let mut last = None;
     for address in addresses {
         if !rules.allow(address.ip()) {
@@ -177,7 +177,7 @@ async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Result<TcpStream
     Err(last.unwrap_or_else(|| Fault::Broken("the host has no address".to_owned())))
 }
 
-async fn tls_stream(
+pub(crate) async fn tls_stream(
     endpoint: &Endpoint,
     config: Arc<ClientConfig>,
     stream: TcpStream,

@@ -26,6 +26,8 @@ pub mod metrics;
 mod pool;
 mod trust;
 
+pub mod stream;
+
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -96,6 +98,14 @@ pub trait Egress: Send + Sync + 'static {
     /// # Errors
     /// [`Fault`]: the call failed or the status is not 2xx.
     fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>>;
+
+    /// Opens a connection for a mount; see [`stream`]. A client without sockets refuses.
+    ///
+    /// # Errors
+    /// [`Fault`]: there is no connection.
+    fn open<'a>(&'a self, _endpoint: &'a Endpoint) -> BoxFuture<'a, Result<stream::Stream, Fault>> {
+        Box::pin(std::future::ready(Err(Fault::Broken("this client opens no connections".to_owned()))))
+    }
 }
 
 /// A client, and the logical cluster whose limits its calls count against.
@@ -345,6 +355,10 @@ impl HttpsEgress {
 }
 
 impl Egress for HttpsEgress {
+    fn open<'a>(&'a self, endpoint: &'a Endpoint) -> BoxFuture<'a, Result<stream::Stream, Fault>> {
+        Box::pin(stream::open(self, endpoint))
+    }
+
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
         Box::pin(async move {
             let begun = Instant::now();

@@ -11,13 +11,17 @@
 //! location of a tunnel is not stored: a daemon without one asks the daemons of the agent's regions. The daemon with
 //! the tunnel authenticates the user, from publications.
 //!
+//! A mount may also name any object with a URL, which is then reached without an agent ([`by_url`], [`direct`]).
+//!
 //! This crate holds the tunnels and writes the status of mounts. It must not know routing, authorization or the verbs.
 //! Requests enter through `route` in `hanse_api_server`. `hanse_runner` runs the [`reconciler`] while this daemon
 //! leads, and retries a failed step.
 //!
-//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency_limit`, `watch`, [`reconciler`].
+//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency_limit`, `watch`, `redirect`, [`reconciler`].
 
+pub mod by_url;
 pub mod concurrency_limit;
+pub mod direct;
 pub mod object;
 pub mod presence;
 pub mod reconciler;

@@ -28,7 +28,9 @@ pub fn referred(workspace: &Value) -> Option<&str> {
 /// ordinary workspaces.
 pub fn reference(state: &State, cluster: &ClusterId) -> Option<(ClusterId, String)> {
     let node = state.may_be_mount(cluster).then(|| state.tree().get(cluster))??;
-    Some((node.parent.clone()?, referred(&serde_json::from_slice(&node.row.content.unpack()).ok()?)?.to_owned()))
+    let workspace: Value = serde_json::from_slice(&node.row.content.unpack()).ok()?;
+    let name = if crate::by_url::is_marked(&workspace) { cluster.as_str() } else { referred(&workspace)? };
+    Some((node.parent.clone()?, name.to_owned()))
 }
 
 /// Whether the text is the path of a mounted cluster.

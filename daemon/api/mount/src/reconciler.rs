@@ -12,6 +12,7 @@ use futures_util::{StreamExt, stream};
 use hanse_base::clock::Clock;
 use hanse_base::id::ClusterId;
 use hanse_base::net::BoxFuture;
+use hanse_base::random::Random;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{Changes, Wake};
 use hanse_schema::value::{items, text};
@@ -19,14 +20,16 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::transit::Transit;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
-use hanse_store::workspace::PHASE_LABEL;
+use hanse_store::workspace::{PHASE_LABEL, WORKSPACES};
 use hanse_tunnel::message::TEXT_CHARS_MAX;
 use serde_json::{Value, json};
 
+use super::by_url;
 use super::object::{self, Agent, Mount, reference, time, unix_ms};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
 use hanse_api_http::federation::Federation;
+use hanse_api_kinds::crds::CrdCache;
 use hanse_api_kinds::stored_object::{draft, parsed, set_label};
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::{MOUNTS, scope};
@@ -37,6 +40,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const CONTACT_INTERVAL_MS: u64 = 60_000;
 const AT_ONCE_MAX: usize = 64;
 const CONDITION: &str = "WorkspaceMountReady";
+/// The phase of a ClusterMount whose object does not exist.
+pub(crate) const NOT_FOUND: &str = "Unknown";
 
 /// Writes the status of mounts.
 ///
@@ -46,6 +51,9 @@ pub struct MountReconciler {
     tunnels: Arc<Tunnels>,
     federation: Arc<dyn Federation>,
     clock: Arc<dyn Clock>,
+    random: Arc<dyn Random>,
+    /// Its own, with only the kinds that mounts name.
+    crds: CrdCache,
     /// The mounts that were not ready in the last step.
     failing: BTreeSet<Key>,
 }
@@ -61,8 +69,13 @@ struct Plan {
 impl MountReconciler {
     /// Creates the reconciler for one term.
     #[must_use]
-    pub fn new(tunnels: Arc<Tunnels>, federation: Arc<dyn Federation>, clock: Arc<dyn Clock>) -> Self {
-        Self { tunnels, federation, clock, failing: BTreeSet::new() }
+    pub fn new(
+        tunnels: Arc<Tunnels>,
+        federation: Arc<dyn Federation>,
+        clock: Arc<dyn Clock>,
+        random: Arc<dyn Random>,
+    ) -> Self {
+        Self { tunnels, federation, clock, random, crds: CrdCache::default(), failing: BTreeSet::new() }
     }
 
     async fn step(&mut self) -> Result<Wake, ReconcileError> {
@@ -74,13 +87,15 @@ impl MountReconciler {
         let tunnel_changed = self.tunnels.changed();
         let Plan { mut txns, polls } = self.plan(&state).await;
         txns.extend(rows_apart(&state, self.clock.wall_ms()));
+        let (copies, has_objects) = by_url::copies(&state, &self.crds, &*self.random, self.clock.wall_ms());
+        txns.extend(copies);
         drop(state);
         let outcomes: Vec<_> =
             stream::iter(txns).map(|txn| home.submit(txn)).buffer_unordered(AT_ONCE_MAX).collect().await;
         let is_refused = outcomes.iter().any(|outcome| matches!(outcome, Ok(Outcome::Refused(_))));
         outcomes.into_iter().try_for_each(|outcome| outcome.map(drop))?;
-        if !has_mounts {
-            let scopes = vec![mounts, scope(&copy::stored_as(MOUNTS), None), Transit::scope()];
+        if !has_mounts && !has_objects {
+            let scopes = vec![mounts, scope(&copy::stored_as(MOUNTS), None), Transit::scope(), scope(WORKSPACES, None)];
             let (timeout, changes) = (is_refused.then_some(INTERVAL), Some(Changes::In(scopes, seen)));
             return Ok(Wake { pause: INTERVAL, timeout, changes, signal: None });
         }
@@ -102,7 +117,7 @@ impl MountReconciler {
             if state.cluster(&key.cluster()).is_none() {
                 continue;
             }
-            let Ok(mount) = parsed(&stored.bytes()) else { continue };
+            let Some(mount) = parsed(&stored.bytes()).ok().filter(|mount| !by_url::is_copy(mount)) else { continue };
             let agent = (key.cluster(), text(&mount["spec"]["agent"]).to_owned());
             by_agent.entry(agent).or_default().push((key.clone(), stored.revision(), mount));
         }
@@ -217,21 +232,22 @@ fn operations(
 }
 
 /// Phase and condition of the Workspace, as kcp's pkg/reconciler/tenancy/workspacemounts sets them.
-fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_ms: u64) -> Option<Operation> {
+pub(crate) fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_ms: u64) -> Option<Operation> {
     let row = &state.tree().get(id).filter(|_| state.cluster(id).is_some() && is_mutual(state, (key, id)))?.row;
     let mut workspace = parsed(&row.content.unpack()).ok()?;
-    let mut condition = json!({"type": CONDITION, "status": "True", "lastTransitionTime": time(now_ms)});
     let phase = if status["phase"] == "Ready" { "Ready" } else { "Unavailable" };
-    if phase != "Ready" {
-        (condition["status"], condition["severity"]) = ("False".into(), "Error".into());
-        condition["reason"] = "MountObjectNotReady".into();
-        condition["message"] = format!("`kubectl describe clustermount {}` says why", key.name()).into();
-    }
+    // An agent's messages have times, and would change the row again and again.
+    let message = match by_url::is_marked(&workspace) {
+        true => text(&status["message"]).to_owned(),
+        false => format!("`kubectl describe clustermount {}` says why", key.name()),
+    };
+    let condition = condition(status, &message, &time(now_ms));
     let (old, mut conditions) =
         (text(&workspace["status"]["phase"]), items(&workspace["status"]["conditions"]).to_vec());
     let had = conditions.extract_if(.., |condition| condition["type"] == CONDITION).last();
     if !["Ready", "Unavailable"].contains(&old)
-        || old == phase && had.is_some_and(|had| had["status"] == condition["status"])
+        || old == phase
+            && had.is_some_and(|had| ["status", "message"].iter().all(|field| had[field] == condition[field]))
     {
         return None;
     }
@@ -243,5 +259,16 @@ fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_ms: u64) ->
         version: row.version,
         content: workspace.to_string().into(),
         deleting: false,
+    })
+}
+
+/// The condition of a Workspace whose ClusterMount has this status.
+pub(crate) fn condition(status: &Value, message: &str, now: &str) -> Value {
+    if status["phase"] == "Ready" {
+        return json!({"type": CONDITION, "status": "True", "lastTransitionTime": now});
+    }
+    let reason = if status["phase"] == NOT_FOUND { "MountObjectNotFound" } else { "MountObjectNotReady" };
+    json!({
+        "type": CONDITION, "status": "False", "lastTransitionTime": now, "severity": "Error", "reason": reason, "message": message,
     })
 }

@@ -277,10 +277,7 @@ impl Api {
     }
 
     fn parse(&self, method: &http::Method, path: &str, query: &str) -> Result<Request, ApiError> {
-        let mounted = Request::mounted(path, query, |text| {
-            hanse_api_mount::object::is_mounted(&self.services.federation.local().read_local(), text)
-        });
-        mounted.map_or_else(|| Request::parse(method, path, query), Ok)
+        route::mounted::parse(&**self.services.federation.local(), method, path, query)
     }
 
     /// Determines the request's user. A service account's token also selects the logical cluster of a request at the
@@ -498,8 +495,8 @@ impl Api {
     /// The reconciler of mounted clusters, for the group's leader to run.
     #[must_use]
     pub fn mount_reconciler(&self) -> MountReconciler {
-        let Services { tunnels, federation, clock, .. } = &*self.services;
-        MountReconciler::new(Arc::clone(tunnels), Arc::clone(federation), Arc::clone(clock))
+        let Services { tunnels, federation, clock, random, .. } = &*self.services;
+        MountReconciler::new(Arc::clone(tunnels), Arc::clone(federation), Arc::clone(clock), Arc::clone(random))
     }
 
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.

@@ -11,7 +11,7 @@ mod forwarding;
 mod inactive;
 mod ledger;
 mod lifecycle;
-mod mounted;
+pub(crate) mod mounted;
 mod moves;
 pub(crate) mod passage;
 pub(crate) mod people;

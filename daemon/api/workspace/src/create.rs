@@ -33,7 +33,7 @@ use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::logical_cluster::pending;
 use hanse_api_kinds::shard;
 use hanse_api_kinds::stored_object::parsed;
-use hanse_api_mount::object::referred;
+use hanse_api_mount::by_url;
 use hanse_api_verbs::body::decoded;
 use hanse_api_verbs::call::Call;
 use hanse_api_verbs::create::generated_name;
@@ -91,11 +91,6 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: CreateRequest<'_>) -> 
             call.subject(metadata::name(&desired.object)),
             "spec.type cannot be set for mounted workspaces",
         ));
-    }
-    if has_mount && referred(&desired.object).is_none() {
-        desired.warnings.push(
-            "spec.mount: only a ClusterMount of `hanse agent` is served; this is an ordinary workspace".to_owned(),
-        );
     }
     default::defaults(call.kind, &mut desired.object);
     let id = match call.purpose {
@@ -219,6 +214,7 @@ pub(super) async fn make(
         object["status"]["initializers"] = pending(&object, &INITIALIZING).chain([defaults::INITIALIZER]).collect();
     }
     content::ready(&mut object, id, call.user);
+    by_url::mark(&mut object);
     // Canonicalize, so that a later identical write is recognized as a no-op.
     let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);

@@ -81,7 +81,8 @@ static CLUSTER_MOUNT_SPEC: TypeDescriptor = TypeDescriptor {
     doc: "the two ends of a mount",
     atomic: false,
     fields: &[
-        field("agent", FieldKind::String, Presence::Optional, "name of the ClusterAgent that serves it").required(),
+        field("agent", FieldKind::String, Presence::Optional, "name of the ClusterAgent that serves it, if any")
+            .required(),
         field("cluster", FieldKind::String, Presence::Optional, "id of the one workspace that leads to it").required(),
     ],
 };
@@ -94,7 +95,7 @@ static CLUSTER_MOUNT_STATUS: TypeDescriptor = TypeDescriptor {
     atomic: false,
     fields: &[
         field("URL", FieldKind::String, Presence::Optional, "where clients reach it"),
-        field("phase", FieldKind::String, Presence::Optional, "Ready, or Connecting"),
+        field("phase", FieldKind::String, Presence::Optional, "Ready, Connecting, or Unknown if its object is missing"),
         field("message", FieldKind::String, Presence::Optional, "why it is not ready"),
         field("version", FieldKind::String, Presence::Optional, "its version of Kubernetes"),
         field(
@@ -103,5 +104,6 @@ static CLUSTER_MOUNT_STATUS: TypeDescriptor = TypeDescriptor {
             Presence::Optional,
             "when its agent was last heard; up to a minute old while it is connected",
         ),
+        field("caBundle", FieldKind::String, Presence::Optional, "without an agent: the authorities of its URL"),
     ],
 };

@@ -1,4 +1,5 @@
-//! Proxies a request for a mounted cluster into the agent's tunnel, or forwards it to a daemon that holds one.
+//! Proxies a request for a mounted cluster into the agent's tunnel, or forwards it to a daemon that holds one. A mount
+//! without an agent leads to its URL, or to the workspace that its URL names.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,8 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
 use hanse_base::id::ClusterId;
+use hanse_store::home::Home;
 use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
-use http::header::{CONTENT_LENGTH, LOCATION, UPGRADE};
+use http::header::{CONTENT_LENGTH, COOKIE, LOCATION, UPGRADE};
 use http::{HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use serde_json::json;
@@ -20,14 +22,18 @@ use hanse_api_authz::decision::{NO_ENTRY, Rights};
 use hanse_api_authz::identity::global_name;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
+use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_http::body::{Body, BodyError, Response};
 use hanse_api_http::federation::envelope::{all_headers, forwarded_response};
+use hanse_api_http::federation::locate::look;
 use hanse_api_http::federation::{ForwardError, ForwardedRequest, Purpose};
 use hanse_api_http::limits::HEADERS_MAX;
 use hanse_api_http::request::{Request, Target};
 use hanse_api_http::response::json_page;
 use hanse_api_http::status::ApiError;
-use hanse_api_mount::object::Mount;
+use hanse_api_mount::by_url::{self, Destination};
+use hanse_api_mount::direct::{self, DirectError};
+use hanse_api_mount::object::{Mount, is_mounted};
 use hanse_api_mount::presence::Presence;
 use hanse_api_mount::redirect;
 use hanse_api_mount::tunnel::SendError;
@@ -35,19 +41,66 @@ use hanse_api_mount::watch::whole_events;
 
 /// The grace period for a response in flight when the daemon stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most mounts that a request follows to other workspaces.
+const MOUNTS_FOLLOWED_MAX: usize = 4;
+
+/// The way into a mounted cluster.
+enum Way {
+    Agent(Box<Mount>),
+    Url(Box<Endpoint>),
+}
 
 /// An authorized request for a mounted cluster.
 struct MountRequest<'a> {
     services: &'a Services,
     authenticated: AuthenticatedRequest<'a>,
     cluster: &'a ClusterId,
-    mount: Mount,
     /// The workspace, as the client names it.
     path: String,
     /// Path and query at the cluster.
     target: String,
     body: Bytes,
     is_watch: bool,
+}
+
+/// Parses a request. One for a mount whose URL names a workspace becomes a request for that workspace, which then
+/// authorizes the user as if the client had named it.
+///
+/// # Errors
+/// As [`Request::parse`].
+pub(crate) fn parse(home: &dyn Home, method: &Method, path: &str, query: &str) -> Result<Request, ApiError> {
+    let mounted = |path: &str| Request::mounted(path, query, |text| is_mounted(&home.read_local(), text));
+    let Some(first) = mounted(path) else { return Request::parse(method, path, query) };
+    let mut next = followed(home, &first);
+    for _ in 0..MOUNTS_FOLLOWED_MAX {
+        let Some(path) = next else { break };
+        let Some(request) = mounted(&path) else { return Request::parse(method, &path, query) };
+        next = followed(home, &request);
+        if next.is_none() {
+            return Ok(request);
+        }
+    }
+    Ok(first)
+}
+
+/// The path of a request in the workspace that its mount leads to.
+fn followed(home: &dyn Home, request: &Request) -> Option<String> {
+    let (Target::Cluster(text), state) = (&request.target, home.read_local()) else { return None };
+    let cluster = look(&state, text)?.cluster;
+    let Destination::Workspace(name) = by_url::destination(&state, &cluster)?.ok()? else { return None };
+    let is_open = !inactive::is_offline(&state, &cluster) && !inactive::is_deleted(&state, &cluster);
+    is_open.then(|| format!("/clusters/{name}{}", request.rest))
+}
+
+fn way(home: &dyn Home, cluster: &ClusterId) -> Result<Way, String> {
+    let state = home.read_local();
+    match by_url::destination(&state, cluster).transpose()? {
+        None => Mount::of(&state, cluster).map(|mount| Way::Agent(Box::new(mount))),
+        Some(Destination::Server(endpoint)) => Ok(Way::Url(endpoint)),
+        Some(Destination::Workspace(_)) => {
+            Err(format!("its URL leads in a circle, or through more than {MOUNTS_FOLLOWED_MAX} mounts"))
+        }
+    }
 }
 
 /// The highest role of a user in a mounted workspace.
@@ -96,8 +149,8 @@ pub(super) async fn respond(
     if inactive::is_deleted(&services.federation.local().read_local(), cluster) {
         return Err(authenticated.refused("the workspace is being deleted"));
     }
-    let mount = match Mount::of(&services.federation.local().read_local(), cluster) {
-        Ok(mount) => mount,
+    let way = match way(&**services.federation.local(), cluster) {
+        Ok(way) => way,
         Err(_) if authenticated.forwarded => return Ok(not_here()),
         Err(why) => return Err(away(&path, &why)),
     };
@@ -108,21 +161,51 @@ pub(super) async fn respond(
     headers.remove(CONTENT_LENGTH);
     authenticated.headers = headers.into();
     let body = authenticated.body.read().await?;
-    let entering = MountRequest { services, authenticated, cluster, mount, path, target, body, is_watch };
-    let response = match entering.here().await? {
-        Some(response) => response,
-        None if entering.authenticated.forwarded => return Ok(not_here()),
-        None => entering.elsewhere().await?,
+    let entering = MountRequest { services, authenticated, cluster, path, target, body, is_watch };
+    let response = match &way {
+        Way::Url(endpoint) => Box::pin(entering.at_url(endpoint)).await?,
+        Way::Agent(mount) => match entering.here(mount).await? {
+            Some(response) => response,
+            None if entering.authenticated.forwarded => return Ok(not_here()),
+            None => entering.elsewhere(mount).await?,
+        },
     };
     Ok(entering.finished(response).map(|body| body.holding(permit)))
 }
 
 impl MountRequest<'_> {
+    /// Sends the request to a server that gets none of the client's credentials. It cannot verify who the user is, so
+    /// the user's role decides here.
+    async fn at_url(&self, endpoint: &Endpoint) -> Result<Response, ApiError> {
+        match self.role().await? {
+            None => return Err(self.authenticated.refused("this mount needs the role view")),
+            Some("view") if !self.can_be_repeated() => {
+                return Err(self.authenticated.refused("in this mount, the role view only reads"));
+            }
+            Some(_) => {}
+        }
+        let mut request = self.request()?;
+        request.headers_mut().remove(COOKIE);
+        request.headers_mut().insert("x-remote-user", self.user_name()?);
+        match direct::send(&*self.services.egress, endpoint, request).await {
+            // Passed on, it would make the user log in again.
+            Ok(response) if response.status() == StatusCode::UNAUTHORIZED => {
+                Err(away(&self.path, "its server asks for credentials, and Hanse sends none"))
+            }
+            Ok(response) => self.located(response),
+            Err(DirectError::NotSent(why)) => Err(away(&self.path, &why)),
+            Err(DirectError::NoResponse) if self.can_be_repeated() => {
+                Err(away(&self.path, "its server has not responded"))
+            }
+            Err(DirectError::NoResponse) => Err(self.no_response()),
+        }
+    }
+
     /// Sends the request through a local tunnel. Returns `None` if none accepts it.
-    async fn here(&self) -> Result<Option<Response>, ApiError> {
+    async fn here(&self, mount: &Mount) -> Result<Option<Response>, ApiError> {
         // The second attempt is for an agent process that has replaced the first.
         for _ in 0..2 {
-            let Some(tunnel) = self.services.tunnels.best(&self.mount.agent.id, &self.mount.name) else { break };
+            let Some(tunnel) = self.services.tunnels.best(&mount.agent.id, &mount.name) else { break };
             let given_up = async {
                 tunnel.lost().await;
                 // This daemon is stopping, and the agent can still respond.
@@ -130,7 +213,7 @@ impl MountRequest<'_> {
                     std::future::pending::<()>().await;
                 }
             };
-            match tunnel.send(self.for_agent().await?, given_up).await {
+            match tunnel.send(self.for_agent(mount).await?, given_up).await {
                 Ok(response) if self.is_watch => {
                     return self.located(response.map(|body| body.until(tunnel.lost()))).map(Some);
                 }
@@ -143,8 +226,8 @@ impl MountRequest<'_> {
     }
 
     /// Tries the daemons of the agent's regions in turn, starting with the one that served last.
-    async fn elsewhere(&self) -> Result<Response, ApiError> {
-        let (Services { federation, tunnels, .. }, agent) = (self.services, &self.mount.agent);
+    async fn elsewhere(&self, mount: &Mount) -> Result<Response, ApiError> {
+        let (Services { federation, tunnels, .. }, agent) = (self.services, &mount.agent);
         let (mut daemons, last) = (federation.daemons(&agent.regions), tunnels.holders.get(&agent.id));
         daemons.sort_by_key(|(_, daemon)| Some(*daemon) != last);
         for (region, daemon) in daemons {
@@ -166,32 +249,43 @@ impl MountRequest<'_> {
             }
         }
         let lost_ms = Presence::of(tunnels, &**federation, agent).await.lost_ms;
-        Err(away(&self.path, &agent.absence(lost_ms.max(self.mount.last_contact_ms))))
+        Err(away(&self.path, &agent.absence(lost_ms.max(mount.last_contact_ms))))
     }
 
-    /// Builds the agent's request, with headers for the user and role. The home decides the role while it is reachable.
-    async fn for_agent(&self) -> Result<http::Request<Full<Bytes>>, ApiError> {
-        let AuthenticatedRequest { user, method, headers, .. } = &self.authenticated;
-        let role = match user.is_administrator() {
-            true => ROLES.last().copied(),
-            false => {
-                self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.authenticated)).await?
-            }
-        };
-        let name = shown_name(user, self.cluster);
-        // Header values lose surrounding spaces, which would turn one user name into another.
-        let name = HeaderValue::from_str(&name).ok().filter(|_| name.trim() == name);
-        let name = name.ok_or_else(|| self.authenticated.refused("this name cannot be passed to a cluster"))?;
-        let built = http::Request::builder()
-            .method(method)
-            .uri(&self.target)
-            .header(CLUSTER, &self.mount.name)
-            .header(USER, name);
+    /// Builds the agent's request, with headers for the user and role.
+    async fn for_agent(&self, mount: &Mount) -> Result<http::Request<Full<Bytes>>, ApiError> {
+        let (role, mut request) = (self.role().await?, self.request()?);
+        let cluster = HeaderValue::from_str(&mount.name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+        request.headers_mut().extend([(CLUSTER, cluster), (USER, self.user_name()?)]);
+        request.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
+        Ok(request)
+    }
+
+    /// The client's request, with the headers that may pass.
+    fn request(&self) -> Result<http::Request<Full<Bytes>>, ApiError> {
+        let built = http::Request::builder().method(&self.authenticated.method).uri(&self.target);
         let mut built =
             built.body(Full::new(self.body.clone())).map_err(|error| ApiError::BadRequest(error.to_string()))?;
-        built.headers_mut().extend(http::HeaderMap::clone(headers));
-        built.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
+        *built.headers_mut() = http::HeaderMap::clone(&self.authenticated.headers);
         Ok(built)
+    }
+
+    /// The home decides the role while it is reachable.
+    async fn role(&self) -> Result<Option<&'static str>, ApiError> {
+        let user = &self.authenticated.user;
+        match user.is_administrator() {
+            true => Ok(ROLES.last().copied()),
+            false => {
+                self.services.policies.decide(self.cluster, user, |rights| role(rights, &self.authenticated)).await
+            }
+        }
+    }
+
+    fn user_name(&self) -> Result<HeaderValue, ApiError> {
+        let name = shown_name(&self.authenticated.user, self.cluster);
+        // Header values lose surrounding spaces, which would turn one user name into another.
+        let value = HeaderValue::from_str(&name).ok().filter(|_| name.trim() == name);
+        value.ok_or_else(|| self.authenticated.refused("this name cannot be passed to a cluster"))
     }
 
     /// Keeps a redirect inside the cluster. Clients follow one with their credentials for Hanse (as in CVE-2022-3172).
