@@ -176,7 +176,7 @@ fn a_mount_reaches_only_what_egress_allows_and_an_ordinary_workspace_stays_one()
         shows(&admin, "Ready", "True").await?;
         is_away(&admin, "not one that may be called").await?;
 
-        // As release 0.3 has stored it: with the reference, and without the mark.
+        // As release 0.2.0 has stored it: with the reference, and without the mark.
         admin.post(WORKSPACES, &workspace("old", None)).await?.ok()?;
         let (path, patch) = (format!("{WORKSPACES}/old"), json!({"spec": {"mount": prod["spec"]["mount"]}}));
         admin

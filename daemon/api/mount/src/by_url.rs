@@ -4,7 +4,7 @@
 //! Workspace ── spec.mount ──► the object ── copied by the parent's home ──► ClusterMount, named as the workspace's id
 //! ```
 //! The ClusterMount is published, so every region knows the URL. It has no agent. Only a Workspace with [`MARK`] is such
-//! a mount: release 0.3 stored one with the same `spec` as an ordinary workspace, whose content must stay reachable.
+//! a mount: release 0.2.0 stored one with the same `spec` as an ordinary workspace, whose content must stay reachable.
 
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;

@@ -1,7 +1,7 @@
 //! The wire encoding of the headers of a forwarded request and its response. Bodies are sent in separate frames.
 //!
 //! A header frame is one version byte followed by a postcard struct. It comes from an authenticated peer, but is
-//! validated like any input: it has limits, and a malformed frame is an error, never a panic. Release 0.3 has the same
+//! validated like any input: it has limits, and a malformed frame is an error, never a panic. Release 0.2.0 has the same
 //! encoding and lower limits, and refuses a frame above them.
 
 use std::collections::HashSet;
