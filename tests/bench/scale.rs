@@ -192,17 +192,29 @@ async fn join(federation: &mut Federation, member: &str) -> Result<()> {
     caught_up(&federation.client("new-1")?, REGIONS).await?;
     let (time, resident) = (begin.elapsed(), federation.resident("new-1")?);
     println!("a new region has the tree and all copies after {time:.1?}");
-    let begin = Instant::now();
-    let status = federation.status("new-1")?;
-    println!("`hanse status` takes {:.1?}", begin.elapsed());
-    let regions = status["regions"].as_array().into_iter().flatten();
-    let sizes: Vec<_> = regions.map(|region| region["daemons"][0]["tree"]["workspaces"].as_u64()).collect();
-    let count = sizes.first().copied().flatten().with_context(|| format!("the size of the tree in {status}"))?;
-    ensure!(sizes == [Some(count); REGIONS + 1], "the regions' trees differ: {sizes:?}");
+    let sizes = tree_sizes(federation).await?;
+    let count = sizes[0];
+    ensure!(sizes == [count; REGIONS + 1], "the regions' trees differ: {sizes:?}");
     println!(
         "the new region took {:.0} us and {:.0} resident bytes for a workspace",
         ratio(micros(time), usize::try_from(count)?),
         ratio(resident, usize::try_from(count)?),
     );
     Ok(())
+}
+
+/// The number of workspaces in each region's tree. Asks again while a region is too busy to respond in time.
+async fn tree_sizes(federation: &Federation) -> Result<Vec<u64>> {
+    let first = Instant::now();
+    loop {
+        let (begin, status) = (Instant::now(), federation.status("new-1")?);
+        let regions = status["regions"].as_array().into_iter().flatten();
+        let sizes: Option<Vec<_>> = regions.map(|region| region["daemons"][0]["tree"]["workspaces"].as_u64()).collect();
+        if let Some(sizes) = sizes.filter(|sizes| !sizes.is_empty()) {
+            println!("`hanse status` takes {:.1?}", begin.elapsed());
+            return Ok(sizes);
+        }
+        ensure!(first.elapsed() < PATIENCE, "a region does not respond: {status}");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
