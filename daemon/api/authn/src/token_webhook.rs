@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 use crate::external::{self, ResultCache, WAITING_MAX};
 use crate::token::TokenError;
 use crate::user::User;
+use hanse_api_egress::Caller;
 use hanse_api_egress::endpoint::Endpoint;
-use hanse_api_egress::{Caller, Fault};
 
 /// The webhook client, with a cache of recent responses.
 pub struct TokenWebhook {
@@ -85,12 +85,7 @@ impl TokenWebhook {
 
     async fn call(&self, review: &str) -> Result<Option<ReviewedUser>, String> {
         let _place = self.waiting.try_acquire().or(Err("too many requests wait for it"))?;
-        let post = || self.caller.post(&self.endpoint, review.to_owned().into());
-        let body = match post().await {
-            // Retry once: a review has no side effects, and another replica of the webhook may respond.
-            Err(error) if matches!(error.fault, Fault::Broken(_) | Fault::Status(500..)) => post().await,
-            other => other,
-        };
+        let body = self.caller.post_retrying(&self.endpoint, review.to_owned().into()).await;
         // The parser's message could quote the token.
         Ok(read(&body.map_err(|error| error.to_string())?).or(Err("its answer is no TokenReview"))?)
     }

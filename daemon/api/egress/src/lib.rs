@@ -6,6 +6,7 @@
 //!   (`[egress]` in the configuration) allow.
 //! - Certificates are verified against the tenant's CA bundle or the system's roots.
 //! - The client follows no redirect and uses no proxy.
+//! - A POST is repeated while the server asks for that with `Retry-After`, within the call's timeout.
 //! - A response has at most [`EGRESS_RESPONSE_BYTES_MAX`] bytes, and every call has a timeout.
 //! - Concurrency is limited per logical cluster, per host and in total.
 //! - An error never includes a response body, so tenants cannot use the client to read what other servers serve.
@@ -16,7 +17,7 @@
 //! Post ─► permits (cluster, host, total) ─► pool ─► connect (resolve, rules, TCP, TLS) ─► HTTP/1.1 or HTTP/2 ─► Bytes
 //! ```
 //!
-//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `metrics`.
+//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `metrics`.
 
 pub mod address;
 mod concurrency_limit;
@@ -24,6 +25,7 @@ mod connect;
 pub mod endpoint;
 pub mod metrics;
 mod pool;
+mod retry;
 mod trust;
 
 pub mod stream;
@@ -52,6 +54,9 @@ use crate::connect::{SendError, Sender};
 use crate::endpoint::{Endpoint, Trust};
 use crate::metrics::Metrics;
 use crate::pool::Pool;
+
+/// A whole response.
+type Response = http::Response<Bytes>;
 
 /// One call of a webhook: a POST of a JSON document.
 #[derive(Debug, Clone)]
@@ -143,6 +148,23 @@ impl Caller {
     /// [`EgressError`]: the call failed or the status is not 2xx. The server may have processed the request.
     pub async fn post(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
         self.egress.post(self.call(endpoint, body)).await
+    }
+
+    /// Like [`Caller::post`], for a document without side effects. Repeats it after a passing failure, for up to 30 seconds.
+    ///
+    /// # Errors
+    /// [`EgressError`]: that of the last try.
+    pub async fn post_retrying(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Result<Bytes, EgressError> {
+        let (deadline, mut tries) = (Instant::now() + EGRESS_TIMEOUT_MAX, 0);
+        loop {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            let response = self.egress.post(Post { timeout, ..self.call(endpoint, body.clone()) }).await;
+            tries += 1;
+            match response.as_ref().err().and_then(|error| retry::backoff(&error.fault, tries)) {
+                Some(pause) if Instant::now() + pause < deadline => tokio::time::sleep(pause).await,
+                _ => return response,
+            }
+        }
     }
 
     fn call(&self, endpoint: &Arc<Endpoint>, body: Bytes) -> Post {
@@ -273,11 +295,26 @@ impl HttpsEgress {
         self.measures.write(out, EGRESS_CALLS_MAX - self.calls.available_permits());
     }
 
-    async fn call(&self, method: Method, call: &Post, deadline: Instant) -> Result<Bytes, Fault> {
+    async fn call(&self, method: Method, call: &Post, deadline: Instant) -> Result<Response, Fault> {
         let slots = timeout_at(deadline, self.slots(call)).await;
         let Ok(_slots) = slots else { return Err(Fault::Busy) };
         let response = timeout_at(deadline, self.attempt(method, call)).await;
         response.unwrap_or(Err(Fault::TimedOut))
+    }
+
+    /// Posts until the server no longer asks for another try. A pause holds no permit.
+    async fn post_until(&self, call: &Post, deadline: Instant) -> Result<Bytes, Fault> {
+        let mut retries = 0;
+        loop {
+            let response = self.call(Method::POST, call, deadline).await?;
+            match retry::requested(&response) {
+                Some(pause) if retries < retry::REQUESTED_MAX && Instant::now() + pause < deadline => {
+                    tokio::time::sleep(pause).await;
+                    retries += 1;
+                }
+                _ => return successful(response),
+            }
+        }
     }
 
     /// Waits for the three permits. Always acquires them in this order, to prevent deadlock.
@@ -287,7 +324,7 @@ impl HttpsEgress {
         (cluster, host, Arc::clone(&self.calls).acquire_owned().await.ok())
     }
 
-    async fn attempt(&self, method: Method, call: &Post) -> Result<Bytes, Fault> {
+    async fn attempt(&self, method: Method, call: &Post) -> Result<Response, Fault> {
         let endpoint = &*call.endpoint;
         let destination = endpoint.destination();
         let mut connections = 0;
@@ -314,9 +351,9 @@ impl HttpsEgress {
     }
 
     /// Reads the response, and returns the connection to the pool if the whole body was read.
-    async fn finish(&self, sender: Sender, response: http::Response<Incoming>, call: &Post) -> Result<Bytes, Fault> {
-        let status = response.status();
-        let mut frames = Limited::new(response.into_body(), EGRESS_RESPONSE_BYTES_MAX);
+    async fn finish(&self, sender: Sender, response: http::Response<Incoming>, call: &Post) -> Result<Response, Fault> {
+        let (head, frames) = response.into_parts();
+        let mut frames = Limited::new(frames, EGRESS_RESPONSE_BYTES_MAX);
         let mut body = Vec::new();
         while let Some(frame) = frames.frame().await {
             let frame = frame.map_err(|error| match error.is::<LengthLimitError>() {
@@ -330,7 +367,7 @@ impl HttpsEgress {
             body.extend_from_slice(&data);
         }
         self.pool.give_back(call.endpoint.destination(), sender);
-        if status.is_success() { Ok(body.into()) } else { Err(Fault::Status(status.as_u16())) }
+        Ok(Response::from_parts(head, body.into()))
     }
 
     async fn tls(&self, trust: &Trust) -> Result<Arc<ClientConfig>, Fault> {
@@ -362,14 +399,14 @@ impl Egress for HttpsEgress {
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
         Box::pin(async move {
             let begun = Instant::now();
-            let response = self.call(Method::POST, &call, begun + call.timeout()).await;
+            let response = self.post_until(&call, begun + call.timeout()).await;
             self.measures.ended(begun.elapsed(), response.as_ref().err());
             response.map_err(|fault| EgressError { url: call.url(), fault })
         })
     }
 
     fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
-        Box::pin(async move { self.call(Method::GET, &call, Instant::now() + call.timeout()).await })
+        Box::pin(async move { successful(self.call(Method::GET, &call, Instant::now() + call.timeout()).await?) })
     }
 }
 
@@ -377,6 +414,11 @@ impl fmt::Debug for HttpsEgress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HttpsEgress").field("rules", &self.rules).finish_non_exhaustive()
     }
+}
+
+fn successful(response: Response) -> Result<Bytes, Fault> {
+    let status = response.status();
+    if status.is_success() { Ok(response.into_body()) } else { Err(Fault::Status(status.as_u16())) }
 }
 
 fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fault> {

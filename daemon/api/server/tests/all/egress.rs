@@ -190,3 +190,30 @@ async fn patience_has_an_end() {
     let error = local().post(call).await.unwrap_err();
     assert_eq!(error.to_string(), format!("Post \"{}?timeout=1s\": context deadline exceeded", hook.url));
 }
+
+/// A server that gives these responses in turn, and then the last one forever.
+async fn scripted(script: Vec<Replied>) -> Hook {
+    let turn = AtomicUsize::new(0);
+    let next = move || script[turn.fetch_add(1, Ordering::Relaxed).min(script.len() - 1)].clone();
+    Hook::start(Certificate::Server, true, answering(next)).await
+}
+
+#[tokio::test]
+async fn a_post_is_repeated_when_the_server_asks_for_it() {
+    let egress = HttpsEgress::new(AddressRules::default().with_loopback());
+    let later = |code, seconds: &str| (code, vec![("retry-after", seconds.to_owned())], Bytes::new());
+    let yes = || (200, Vec::new(), Bytes::from("yes"));
+    for (script, outcome, calls, seconds) in [
+        (vec![later(429, "1"), later(503, "0"), yes()], Ok(Bytes::from("yes")), 3, 1),
+        (vec![later(500, "0")], Err(Fault::Status(500)), 11, 0),
+        (vec![later(429, "60"), yes()], Err(Fault::Status(429)), 1, 0),
+        (vec![later(429, "Fri, 31 Dec 1999 23:59:59 GMT"), yes()], Err(Fault::Status(429)), 1, 0),
+        (vec![later(403, "0"), yes()], Err(Fault::Status(403)), 1, 0),
+        (vec![(500, Vec::new(), Bytes::new()), yes()], Err(Fault::Status(500)), 1, 0),
+    ] {
+        let (hook, begun) = (scripted(script).await, std::time::Instant::now());
+        let response = egress.post(call(&hook.url, Some(&hook.bundle), Duration::from_secs(10))).await;
+        assert_eq!((response.map_err(|error| error.fault), hook.calls.lock().unwrap().len()), (outcome, calls));
+        assert!(begun.elapsed().as_secs() >= seconds);
+    }
+}

@@ -1,7 +1,7 @@
 //! Tokens that only the operator's webhook knows.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 
 use hanse_api_authn::token_webhook::TokenWebhook;
 use hanse_api_egress::Caller;
@@ -9,7 +9,7 @@ use hanse_api_egress::endpoint::Endpoint;
 use serde_json::{Value, json};
 
 use crate::fixture::{ISSUER, MAPS, region};
-use crate::hook::{Certificate, Hook, Replied};
+use crate::hook::{Answering, Certificate, Hook, Replied};
 
 fn reply(review: &Value) -> Replied {
     let extra = json!({"a": ["b"], "authorization.kcp.io/warrant": ["{}"]});
@@ -18,6 +18,7 @@ fn reply(review: &Value) -> Replied {
         "good" => (200, json!({"authenticated": true, "user": user})),
         "for-vault" => (200, json!({"authenticated": true, "user": user, "audiences": ["vault"]})),
         "failing" => (500, json!({"authenticated": true, "user": user})),
+        "unavailable" => (503, json!({})),
         "nameless" => (200, json!({"authenticated": true, "user": {}})),
         _ => (200, json!({"user": user})),
     };
@@ -40,8 +41,9 @@ async fn the_webhook_names_users_and_its_answers_are_cached() {
         ("bad", 1, 401, 1),
         ("for-vault", 0, 401, 1),
         ("nameless", 0, 401, 1),
-        ("failing", 0, 401, 2),
-        ("failing", 0, 401, 2),
+        ("failing", 0, 401, 5),
+        ("unavailable", 0, 401, 2),
+        ("unavailable", 0, 401, 2),
     ] {
         region.clock.0.fetch_add(later_ms, Ordering::Relaxed);
         let response = region.send(&format!("GET {MAPS}"), &[("authorization", &format!("Bearer {token}"))], "").await;
@@ -60,4 +62,18 @@ async fn the_webhook_names_users_and_its_answers_are_cached() {
     assert_eq!(review("good", &[]).await, json!({"authenticated": true, "user": user, "audiences": [ISSUER]}));
     assert_eq!(review("for-vault", &["x", "vault"]).await["audiences"], json!(["vault"]));
     assert_ne!(review("good", &["vault"]).await["authenticated"], true);
+}
+
+#[tokio::test]
+async fn a_user_gets_in_after_a_passing_failure_of_the_webhook() {
+    let failures = Mutex::new(vec![500, 429]);
+    let answering: Answering = Arc::new(move |review| {
+        let failure = failures.lock().unwrap().pop().map(|code| (code, Vec::new(), "".into()));
+        Box::pin(std::future::ready(failure.unwrap_or_else(|| reply(&review))))
+    });
+    let hook = Hook::start(Certificate::Server, true, answering).await;
+    let (region, endpoint) = (region(), Endpoint::of(&hook.client_config()).unwrap());
+    region.api.authenticator().set_webhook(TokenWebhook::new(endpoint, Caller::of_operator()));
+    region.get_by("good", MAPS).await.expect(200);
+    assert_eq!(hook.calls.lock().unwrap().len(), 3);
 }
