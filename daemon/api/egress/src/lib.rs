@@ -5,7 +5,7 @@
 //! - A host name is resolved once, and the client connects only to an address that the operator's [`AddressRules`]
 //!   (`[egress]` in the configuration) allow.
 //! - Certificates are verified against the tenant's CA bundle or the system's roots.
-//! - The client follows no redirect and uses no proxy.
+//! - The client uses no proxy. Only a GET follows redirects, and each new URL is under all of these rules.
 //! - A POST is repeated while the server asks for that with `Retry-After`, within the call's timeout.
 //! - A response has at most [`EGRESS_RESPONSE_BYTES_MAX`] bytes, and every call has a timeout.
 //! - Concurrency is limited per logical cluster, per host and in total.
@@ -17,7 +17,7 @@
 //! Post ─► permits (cluster, host, total) ─► pool ─► connect (resolve, rules, TCP, TLS) ─► HTTP/1.1 or HTTP/2 ─► Bytes
 //! ```
 //!
-//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `metrics`.
+//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `redirect`, `metrics`.
 
 pub mod address;
 mod concurrency_limit;
@@ -25,6 +25,7 @@ mod connect;
 pub mod endpoint;
 pub mod metrics;
 mod pool;
+mod redirect;
 mod retry;
 mod trust;
 
@@ -98,7 +99,7 @@ pub trait Egress: Send + Sync + 'static {
     /// [`EgressError`]: the call failed or the status is not 2xx. The server may have processed the request.
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>>;
 
-    /// Like [`Egress::post`], with GET. The call's body is empty.
+    /// Like [`Egress::post`], with GET. The call's body is empty. Follows redirects.
     ///
     /// # Errors
     /// [`Fault`]: the call failed or the status is not 2xx.
@@ -139,7 +140,7 @@ impl Caller {
     /// # Errors
     /// [`Fault`]: the call failed or the status is not 2xx.
     pub async fn get(&self, endpoint: &Arc<Endpoint>) -> Result<Bytes, Fault> {
-        self.egress.get(self.call(endpoint, Bytes::new())).await
+        self.egress.get(Post { timeout: EGRESS_TIMEOUT_MAX, ..self.call(endpoint, Bytes::new()) }).await
     }
 
     /// Posts `body` to `endpoint` and returns the response body.
@@ -405,8 +406,18 @@ impl Egress for HttpsEgress {
         })
     }
 
-    fn get(&self, call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
-        Box::pin(async move { successful(self.call(Method::GET, &call, Instant::now() + call.timeout()).await?) })
+    fn get(&self, mut call: Post) -> BoxFuture<'_, Result<Bytes, Fault>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + call.timeout();
+            for _ in 0..redirect::REQUESTS_MAX {
+                let response = self.call(Method::GET, &call, deadline).await?;
+                match redirect::target(&call.endpoint, &response)? {
+                    Some(endpoint) => call.endpoint = Arc::new(endpoint),
+                    None => return successful(response),
+                }
+            }
+            Err(Fault::Broken(format!("stopped after {} redirects", redirect::REQUESTS_MAX)))
+        })
     }
 }
 
@@ -426,12 +437,14 @@ fn request(method: Method, call: &Post) -> Result<http::Request<Full<Bytes>>, Fa
     if let Some(authorization) = &call.endpoint.authorization {
         request = request.header(http::header::AUTHORIZATION, authorization);
     }
+    // Some CDNs refuse a GET that announces a body.
+    if method != Method::GET {
+        request = request.header(CONTENT_TYPE, "application/json").header(CONTENT_LENGTH, call.body.len());
+    }
     let request = request
         .method(method)
         .uri(call.url())
         .header(ACCEPT, "application/json, */*")
-        .header(CONTENT_TYPE, "application/json")
-        .header(CONTENT_LENGTH, call.body.len())
         .header(USER_AGENT, concat!("hansed/", env!("CARGO_PKG_VERSION")))
         .body(Full::new(call.body.clone()));
     request.map_err(|error| Fault::Broken(format!("the request cannot be written: {error}")))
@@ -443,7 +456,7 @@ pub const EGRESS_RESPONSE_BYTES_MAX: usize = 3 * 1024 * 1024;
 pub(crate) const EGRESS_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 /// Maximum number of new connections for one call, when the server keeps closing them without processing the request.
 const CONNECTIONS_PER_CALL_MAX: usize = 3;
-/// The timeout of a [`Caller`]'s calls.
+/// The timeout of [`Caller::post`].
 const CALLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent calls. At this limit or either of the next two, a call waits until its timeout.
 pub(crate) const EGRESS_CALLS_MAX: usize = 512;

@@ -217,3 +217,21 @@ async fn a_post_is_repeated_when_the_server_asks_for_it() {
         assert!(begun.elapsed().as_secs() >= seconds);
     }
 }
+
+#[tokio::test]
+async fn a_get_follows_redirects_within_the_rules() {
+    let egress = HttpsEgress::new(AddressRules::default().with_loopback());
+    let moved = |code, location: &str| (code, vec![("location", location.to_owned())], Bytes::new());
+    let yes = || (200, Vec::new(), Bytes::from("yes"));
+    for (script, outcome, calls) in [
+        (vec![moved(301, "/a"), moved(307, "b?c"), yes()], "yes", 3),
+        (vec![moved(302, "/again")], "stopped after 10 redirects", 10),
+        (vec![moved(302, "http://localhost/"), yes()], "'https' is the only allowed URL scheme", 1),
+    ] {
+        let hook = scripted(script).await;
+        let response = egress.get(call(&hook.url, Some(&hook.bundle), Duration::from_secs(10))).await;
+        let shown = response.map_or_else(|fault| fault.to_string(), |body| String::from_utf8_lossy(&body).into_owned());
+        assert!(shown.ends_with(outcome), "{shown}");
+        assert_eq!(hook.calls.lock().unwrap().len(), calls);
+    }
+}
