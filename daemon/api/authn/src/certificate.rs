@@ -13,7 +13,7 @@ use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, UnixTime};
-use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate, X509Name};
+use x509_parser::prelude::{ASN1Time, FromDer, SubjectPublicKeyInfo, X509Certificate, X509Name};
 
 use crate::external;
 use crate::user::User;
@@ -53,6 +53,13 @@ fn user_of(subject: &X509Name<'_>) -> Option<User> {
     let name = subject.iter_common_name().last()?.as_str().ok().filter(|name| !name.is_empty())?;
     let groups = subject.iter_organization().filter_map(|group| group.as_str().ok()).map(str::to_owned);
     Some(external::user(name, "", groups))
+}
+
+/// Whether the key has signed the message, with any of the algorithms for certificates. Each takes only its own type of
+/// key.
+fn has_signed(key: &SubjectPublicKeyInfo<'_>, message: &[u8], signature: &[u8]) -> bool {
+    let key = &key.subject_public_key.data;
+    hanse_trust::algorithms::ALL.iter().any(|algorithm| algorithm.verify_signature(key, message, signature).is_ok())
 }
 
 /// The period in which all of these certificates are valid. Empty if one cannot be parsed.

@@ -57,7 +57,7 @@ pub(crate) fn identified(config: &ClientConfig, chain: &[u8], key: &[u8]) -> Res
 }
 
 fn config(roots: RootCertStore, pinned: Vec<CertificateDer<'static>>) -> Result<Arc<ClientConfig>, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hanse_trust::algorithms::provider();
     let verifier = Verifier::new(roots, pinned).map_err(|error| error.to_string())?;
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| error.to_string())?;

@@ -56,7 +56,7 @@ pub fn client_verifier(authorities: Vec<CertificateDer<'static>>) -> Result<Arc<
     for authority in authorities {
         roots.add(authority)?;
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hanse_trust::algorithms::provider();
     Ok(WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build()?)
 }
 
@@ -72,7 +72,7 @@ pub fn tls_config(
     key: PrivateKeyDer<'static>,
     clients: Option<Arc<dyn ClientCertVerifier>>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = hanse_trust::algorithms::provider();
     let builder = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = match clients {
         Some(clients) => builder.with_client_cert_verifier(Arc::new(KeyPossession::new(clients))),

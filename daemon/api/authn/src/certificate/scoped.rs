@@ -18,7 +18,7 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Certificat
 use yasna::models::{GeneralizedTime, ObjectIdentifier, UTCTime};
 use yasna::{Tag, construct_der};
 
-use super::{VerifiedChain, user_of, validity};
+use super::{VerifiedChain, has_signed, user_of, validity};
 use crate::token::{HomeKeys, Issuer};
 use crate::user::{CERTIFIED_BY, MASTERS, SCOPES};
 
@@ -30,10 +30,11 @@ use crate::user::{CERTIFIED_BY, MASTERS, SCOPES};
 pub fn issue(issuer: &Issuer, cluster: &ClusterId, request: &[u8], valid_s: Range<u64>) -> Result<String, String> {
     let (_, pem) = parse_x509_pem(request).or(Err("the request must be PEM"))?;
     let (_, request) = X509CertificationRequest::from_der(&pem.contents).or(Err("the request must be PKCS#10"))?;
-    let credentials = request.verify_signature();
-    credentials
-        .or(Err("the request must be signed by its own key: RSA of 2048 bits or more, P-256, P-384 or Ed25519"))?;
     let info = &request.certification_request_info;
+    if request.verify_signature().is_err() && !has_signed(&info.subject_pki, info.raw, &request.signature_value.data) {
+        let kinds = "RSA of 2048 bits or more, P-256, P-384, P-521 or Ed25519";
+        return Err(format!("the request must be signed by its own key: {kinds}"));
+    }
     let user = user_of(&info.subject).ok_or("the subject must have a common name, which is the user's name")?;
     // An approver is shown one name only.
     if info.subject.iter_common_name().count() > 1 {
