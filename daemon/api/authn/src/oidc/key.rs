@@ -35,15 +35,17 @@ impl Key {
         Some(Self { id: jwk["kid"].as_str().map(str::to_owned), material })
     }
 
+    /// Whether the header names this key, or none.
+    pub(super) fn fits(&self, head: &Header) -> bool {
+        head.key.is_none() || head.key == self.id
+    }
+
     /// The key's type limits the algorithms, so a token cannot choose `none` or an HMAC.
-    pub(super) fn has_signed(&self, head: &Header, message: &[u8], signed: &[u8]) -> bool {
-        if head.key.is_some() && head.key != self.id {
-            return false;
-        }
+    pub(super) fn has_signed(&self, algorithm: &str, message: &[u8], signed: &[u8]) -> bool {
         match &self.material {
-            Material::Curve(key, algorithm) => head.algorithm == *algorithm && key.verify(message, signed).is_ok(),
+            Material::Curve(key, own) => algorithm == *own && key.verify(message, signed).is_ok(),
             Material::Rsa(key) => {
-                let parameters = match &*head.algorithm {
+                let parameters = match algorithm {
                     "RS256" => &signature::RSA_PKCS1_2048_8192_SHA256,
                     "RS384" => &signature::RSA_PKCS1_2048_8192_SHA384,
                     "RS512" => &signature::RSA_PKCS1_2048_8192_SHA512,

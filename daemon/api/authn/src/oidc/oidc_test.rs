@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,6 +11,7 @@ use hanse_base::net::BoxFuture;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
 use super::AuthenticationConfiguration;
 use hanse_api_egress::{Caller, Egress, EgressError, Fault, Post};
@@ -40,6 +42,8 @@ struct Provider {
     key: Mutex<EcdsaKeyPair>,
     fetches: AtomicUsize,
     down: AtomicBool,
+    /// Calls whose URL has this text get no answer for 30 seconds.
+    hanging: Mutex<Option<&'static str>>,
 }
 
 fn key() -> EcdsaKeyPair {
@@ -49,7 +53,8 @@ fn key() -> EcdsaKeyPair {
 
 impl Provider {
     fn new() -> Arc<Self> {
-        Arc::new(Self { key: Mutex::new(key()), fetches: AtomicUsize::new(0), down: AtomicBool::new(false) })
+        let (fetches, down, hanging) = Default::default();
+        Arc::new(Self { key: Mutex::new(key()), fetches, down, hanging })
     }
 
     fn parse(self: &Arc<Self>, file: &str) -> Result<AuthenticationConfiguration, String> {
@@ -81,9 +86,13 @@ impl Egress for Provider {
         } else {
             json!({"issuer": "https://a.test", "jwks_uri": "https://a.test/keys?p=1"})
         };
-        Box::pin(
-            async move { if self.down.load(Relaxed) { Err(Fault::TimedOut) } else { Ok(page.to_string().into()) } },
-        )
+        let hangs = self.hanging.lock().unwrap().is_some_and(|part| call.endpoint.url().contains(part));
+        Box::pin(async move {
+            if hangs {
+                sleep(call.timeout).await;
+            }
+            if hangs || self.down.load(Relaxed) { Err(Fault::TimedOut) } else { Ok(page.to_string().into()) }
+        })
     }
 }
 
@@ -181,6 +190,7 @@ async fn keys_follow_the_issuer_and_outlast_its_absence() {
     assert_eq!(provider.fetches.load(Relaxed), 2, "waiting requests share a fetch");
 
     *provider.key.lock().unwrap() = key();
+    sleep(Duration::from_secs(301)).await;
     assert!(refusal(&file, &old, 301).await.contains("no key"), "a withdrawn key ends");
     *provider.key.lock().unwrap() = key();
     let new = provider.token("ES256", &Value::Null);
@@ -190,6 +200,29 @@ async fn keys_follow_the_issuer_and_outlast_its_absence() {
     let mut reloaded = provider.parse(FILE).unwrap();
     reloaded.jwt.inherit_keys(&file.jwt);
     assert_eq!(refusal(&reloaded, &new, 1_000).await, "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_issuer_that_hangs_holds_up_no_token_of_a_known_key() {
+    let provider = Provider::new();
+    let file = provider.parse(FILE).unwrap();
+    let token = provider.token("ES256", &Value::Null);
+    assert_eq!(refusal(&file, &token, 0).await, "");
+    *provider.hanging.lock().unwrap() = Some("https");
+    let (forged, second) = (Provider::new().token("ES256", &Value::Null), Duration::from_secs(1));
+    for later_s in [301, 312, 323, 700, 711] {
+        assert_eq!(timeout(second, refusal(&file, &token, later_s)).await.unwrap(), "");
+        assert!(timeout(second, refusal(&file, &forged, later_s)).await.is_err(), "an unknown key waits");
+    }
+    sleep(Duration::from_secs(200)).await;
+    assert!(file.jwt.key_sets()[0].failure().is_some(), "the fetch goes on when its clients have left");
+
+    *provider.hanging.lock().unwrap() = Some("openid-configuration");
+    *provider.key.lock().unwrap() = key();
+    file.jwt.key_sets()[0].check((NOW_S + 1_000) * 1_000);
+    sleep(Duration::from_secs(31)).await;
+    let new = provider.token("ES256", &Value::Null);
+    assert_eq!(timeout(second, refusal(&file, &new, 1_031)).await.unwrap(), "", "new keys need no discovery");
 }
 
 #[test]

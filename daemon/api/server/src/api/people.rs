@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use hanse_store::published::PEOPLE;
 use serde_json::Value;
 use tokio::sync::watch;
@@ -54,7 +53,7 @@ impl Api {
     pub async fn check_issuers(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let rounds = async {
             loop {
-                join_all(self.key_sets().iter().map(|keys| keys.check(self.services.clock.wall_ms()))).await;
+                self.key_sets().iter().for_each(|keys| keys.check(self.services.clock.wall_ms()));
                 sleep(LOOK_EVERY).await;
             }
         };
