@@ -8,6 +8,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use hanse_base::id::{ClusterId, GroupId};
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
+use tokio::sync::Notify;
 
 use crate::certificate::{self, ClientCertificate, VerifiedChain, scoped};
 use crate::directory::Directory;
@@ -45,6 +46,7 @@ pub struct Authenticator {
     /// The regions trusted to forward requests that use client certificates; `None` for all.
     believed: Option<Vec<GroupId>>,
     configuration: ArcSwapOption<AuthenticationConfiguration>,
+    reconfigured: Notify,
     directory: Option<Arc<dyn Directory>>,
     webhook: ArcSwapOption<TokenWebhook>,
     anonymous: Arc<User>,
@@ -63,6 +65,7 @@ impl Authenticator {
             believed: None,
             of_home: Box::new(|_| Vec::new()),
             configuration: ArcSwapOption::empty(),
+            reconfigured: Notify::new(),
             directory: None,
             webhook: ArcSwapOption::empty(),
             anonymous: Arc::new(User::anonymous()),
@@ -108,6 +111,12 @@ impl Authenticator {
             configuration.jwt.inherit_keys(&previous.jwt);
         }
         self.configuration.store(Some(Arc::new(configuration)));
+        self.reconfigured.notify_one();
+    }
+
+    /// Waits for [`Authenticator::set_configuration`], unless that was called since the last wait. For one waiter.
+    pub async fn reconfigured(&self) {
+        self.reconfigured.notified().await;
     }
 
     /// Replaces the webhook that reviews all other tokens.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_store::published::PEOPLE;
+use hanse_store::published::{ISSUERS, PEOPLE};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -13,8 +13,9 @@ use crate::api::Api;
 pub use crate::route::people::commands::Entry;
 use crate::route::people::commands::{add, list, remove};
 use hanse_api_authn::oidc::key_set::KeySet;
+use hanse_api_publication::{copy, excerpt};
 
-/// The interval for looking for new issuers, and for keys that are due.
+/// The interval for looking for keys that are due, while there are issuers.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// A command of `hanse user` or `hanse issuer`.
@@ -55,11 +56,33 @@ impl Api {
             loop {
                 self.key_sets().iter().for_each(|keys| keys.check(self.services.clock.wall_ms()));
                 sleep(LOOK_EVERY).await;
+                self.until_there_are_issuers().await;
             }
         };
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => {}
             () = rounds => {}
+        }
+    }
+
+    /// Waits while neither the file nor the state has an issuer. The state has them in `root`, or in a copy.
+    async fn until_there_are_issuers(&self) {
+        let (home, authenticator) = (self.services.federation.local(), &self.services.authenticator);
+        let scopes = [ISSUERS.to_owned(), copy::stored_as(ISSUERS)].map(|resource| excerpt::scope(&resource, None));
+        loop {
+            let state = home.read_local();
+            if !authenticator.key_sets().is_empty()
+                || scopes.iter().any(|scope| state.list(scope, None).next().is_some())
+            {
+                return;
+            }
+            let [mut own, mut copies] = scopes.clone().map(|scope| home.hub().subscribe(scope, state.revision()));
+            drop(state);
+            tokio::select! {
+                () = authenticator.reconfigured() => {}
+                _ = own.next() => {}
+                _ = copies.next() => {}
+            }
         }
     }
 
