@@ -10,6 +10,7 @@ mod key;
 pub mod key_set;
 pub mod login;
 mod mapping;
+mod rsa;
 pub(crate) mod spec;
 pub mod stored;
 
