@@ -153,10 +153,11 @@ impl Authenticator {
             None => Ok((self.nobody(), ClientCredentials::Anonymous)),
         };
         let Some(header) = headers.get(AUTHORIZATION) else { return nobody() };
-        let text = header.to_str().or(Err(ApiError::Unauthorized))?.trim();
+        let text = str::from_utf8(header.as_bytes()).or(Err(ApiError::Unauthorized))?.trim();
         match text.split_once(' ') {
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => {
-                let token = token.trim();
+                // As upstream, further words are ignored.
+                let token = token.trim().split(' ').next().unwrap_or_default();
                 Ok((self.holder(token, now_ms).await, ClientCredentials::Token(Secret::new(token))))
             }
             // Other schemes are ignored, as upstream.
@@ -332,6 +333,7 @@ mod tests {
         assert_eq!(admin.groups, ["system:kcp:admin", "team", "system:authenticated"]);
         assert_eq!(credentials, ClientCredentials::Token(Secret::new("abc")));
         assert_eq!(user(&bearer("bearer  def")).unwrap().0.name, "joe \"x\"");
+        assert_eq!(user(&bearer("Bearer abc and more")).unwrap().0.name, "kcp-admin");
         assert_eq!(user(&bearer("Bearer ghi")).unwrap().0.groups, ["system:authenticated"]);
         for bad in ["Bearer nope", "Bearer ab", "Bearer abc,kcp-admin"] {
             assert_eq!(user(&bearer(bad)), Err(ApiError::Unauthorized), "{bad}");

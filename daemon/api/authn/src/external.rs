@@ -12,6 +12,12 @@ pub(super) fn user(name: &str, uid: &str, groups: impl Iterator<Item = String>) 
     User::authenticated(name, uid, groups.filter(|group| !SERVER_GROUPS.iter().any(|prefix| group.starts_with(prefix))))
 }
 
+/// The bytes of a user's texts, for the limit of a cache.
+pub(super) fn weight(user: &User) -> usize {
+    let texts = user.groups.iter().chain(user.extra.values().flatten()).chain([&user.name, &user.uid]);
+    texts.map(|text| size_of::<String>() + text.len()).sum()
+}
+
 /// A cache of token authentication results, each with its validity period. Stores hashes, never tokens.
 pub(super) struct ResultCache<T>(Cache<[u8; 32], (T, Range<u64>)>);
 
@@ -27,8 +33,8 @@ impl<T: Clone> ResultCache<T> {
             .map(|(response, _)| response)
     }
 
-    pub(super) fn put(&self, question: &str, response: T, valid_ms: Range<u64>) {
-        self.0.put(Sha256::digest(question).into(), (response, valid_ms));
+    pub(super) fn put(&self, question: &str, response: T, bytes: usize, valid_ms: Range<u64>) {
+        self.0.put_weighted(Sha256::digest(question).into(), (response, valid_ms), bytes);
     }
 }
 

@@ -1,5 +1,7 @@
 //! The JWS compact serialization of signed tokens (RFC 7515).
 
+use std::borrow::Cow;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
@@ -20,16 +22,24 @@ impl<'t> Compact<'t> {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
-        let (signed, signature) = token.rsplit_once('.')?;
+        // A TokenReview may have a token as it stands in a file.
+        let (signed, signature) = token.trim_ascii_end().rsplit_once('.')?;
         let (head, payload) = signed.split_once('.')?;
         (!payload.contains('.')).then_some(Self { head, payload, signature, signed })
     }
 
-    /// The header and the signature's bytes. `None` if they are malformed or the header requires an extension.
+    /// The header and the signature's bytes. `None` if they are malformed or the header requires an unknown extension.
     pub(super) fn signature(&self) -> Option<(Header, Vec<u8>)> {
-        let head =
-            serde_json::from_slice::<Header>(&decoded(self.head)?).ok().filter(|head| head.critical.is_none())?;
-        Some((head, decoded(self.signature)?))
+        let head = serde_json::from_slice::<Header>(&decoded(self.head)?).ok()?;
+        head.critical.iter().flatten().all(|name| name == "b64").then_some((head, decoded(self.signature)?))
+    }
+
+    /// The bytes that the signature covers. The header may say that they have the payload unencoded (RFC 7797).
+    pub(super) fn message(&self, head: &Header) -> Option<Cow<'t, [u8]>> {
+        Some(match head.is_encoded {
+            Some(false) => [self.head.as_bytes(), b".", &self.payload()?].concat().into(),
+            _ => self.signed.as_bytes().into(),
+        })
     }
 
     /// The unverified `iss` claim. It only selects the keys for verification.
@@ -54,14 +64,22 @@ pub(super) struct Header {
     pub(super) algorithm: String,
     #[serde(rename = "kid", default)]
     pub(super) key: Option<String>,
-    /// Extensions that the recipient must understand. None is supported.
+    /// Extensions that the recipient must understand.
     #[serde(rename = "crit", default)]
-    critical: Option<Value>,
+    critical: Option<Vec<String>>,
+    #[serde(rename = "b64", default)]
+    is_encoded: Option<bool>,
+}
+
+/// The member of an object, or null. As in Go's `encoding/json`, its name may have another case.
+pub(super) fn member<'v>(object: &'v Value, name: &str) -> &'v Value {
+    let similar = || object.as_object()?.iter().find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value);
+    object.get(name).or_else(similar).unwrap_or(&Value::Null)
 }
 
 pub(super) fn decoded(part: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(part).ok()
 }
 
-/// Maximum size of a token: it must fit into the HTTP headers along with the others.
-pub(crate) const TOKEN_BYTES_MAX: usize = 16 * 1024;
+/// Maximum size of a token, which is upstream's limit for all headers of a request.
+pub(crate) const TOKEN_BYTES_MAX: usize = 1024 * 1024;

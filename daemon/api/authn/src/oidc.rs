@@ -1,11 +1,12 @@
 //! ID tokens of OpenID Connect, by Kubernetes' AuthenticationConfiguration.
 //!
 //! ```text
-//! token ──► its issuer ──► audience, time ──► signature (`key_set`) ──► rules and mappings (`mapping`) ──► User
+//! token ──► its issuer ──► signature (`key_set`) ──► audience, time (`claims`) ──► rules and mappings (`mapping`) ──► User
 //! ```
 //!
 //! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/oidc and pkg/apis/apiserver/validation.
 
+mod claims;
 mod key;
 pub mod key_set;
 pub mod login;
@@ -16,10 +17,8 @@ pub mod stored;
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use crate::config_file::{self, FileError};
-use crate::external::ResultCache;
+use crate::external::{ResultCache, weight};
 use crate::fingerprint::{self, Fingerprints};
 use crate::jws::Compact;
 use crate::user::User;
@@ -122,16 +121,14 @@ impl JwtAuthenticator {
             return Some(Ok(user));
         }
         let compact = Compact::new(token)?;
-        let claims: Value = serde_json::from_slice(&compact.payload()?).ok()?;
-        let issuer = self.issuers.iter().find(|issuer| claims["iss"] == issuer.spec.url)?;
-        let verify = async {
-            let expires_ms = issuer.expiry(&claims, now_ms)?;
-            issuer.keys.verify(&compact, now_ms).await?;
-            let user = Arc::new(issuer.mapping.user(&claims)?);
-            self.verified.put(token, Arc::clone(&user), now_ms..expires_ms.min(now_ms.saturating_add(VERIFIED_MS)));
-            Ok(user)
-        };
-        Some(verify.await)
+        let url = claims::issuer(&compact)?;
+        let issuer = self.issuers.iter().find(|issuer| issuer.spec.url == url)?;
+        Some(issuer.user(&compact, now_ms).await.map(|(user, expires_ms)| {
+            let user = Arc::new(user);
+            let valid_ms = now_ms..expires_ms.min(now_ms.saturating_add(VERIFIED_MS));
+            self.verified.put(token, Arc::clone(&user), weight(&user), valid_ms);
+            user
+        }))
     }
 }
 
@@ -151,21 +148,12 @@ impl JwtIssuer {
         })
     }
 
-    /// Checks the token's audience and validity period, and returns its expiry time.
-    fn expiry(&self, claims: &Value, now_ms: u64) -> Result<u64, &'static str> {
-        let audiences = mapping::strings(&claims["aud"]).unwrap_or_default();
-        if !audiences.iter().any(|audience| self.spec.audiences.contains(audience)) {
-            return Err("the token is for another audience");
-        }
-        let ms = |seconds: &Value| {
-            u64::try_from(std::time::Duration::try_from_secs_f64(seconds.as_f64()?).ok()?.as_millis()).ok()
-        };
-        if !claims["nbf"].is_null()
-            && ms(&claims["nbf"]).is_none_or(|start| start > now_ms.saturating_add(EARLY_MS_MAX))
-        {
-            return Err("the token is not valid yet");
-        }
-        ms(&claims["exp"]).filter(|end| now_ms < *end).ok_or("the token has expired, or has no expiry")
+    /// The user and the expiry time. A token holds its parsed claims, which can be large, only while it waits for nothing.
+    async fn user(&self, token: &Compact<'_>, now_ms: u64) -> Result<(User, u64), String> {
+        self.keys.verify(token, now_ms).await?;
+        let claims = claims::read(token)?;
+        let expires_ms = claims::expiry_ms(&claims, &self.spec.audiences, now_ms)?;
+        Ok((self.mapping.user(&claims)?, expires_ms))
     }
 }
 
@@ -175,8 +163,6 @@ const VERSIONS: [&str; 3] =
 const ISSUERS_MAX: usize = 64;
 /// Time for which a verified token is cached.
 const VERIFIED_MS: u64 = 10_000;
-/// Tolerated clock skew of an issuer whose clock is ahead.
-const EARLY_MS_MAX: u64 = 60_000;
 
 #[cfg(test)]
 mod oidc_test;

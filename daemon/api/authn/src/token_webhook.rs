@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::external::{self, ResultCache, WAITING_MAX};
+use crate::external::{self, ResultCache, WAITING_MAX, weight};
 use crate::token::TokenError;
 use crate::user::User;
 use hanse_api_egress::Caller;
@@ -73,10 +73,13 @@ impl TokenWebhook {
         let response = self.call(review).await;
         let was_failing = self.failing.swap(response.is_err(), Ordering::Relaxed);
         match &response {
-            Ok(Some(accepted)) => {
-                self.accepted.put(review, accepted.clone(), now_ms..now_ms.saturating_add(ACCEPTED_MS))
-            }
-            Ok(None) => self.refused.put(review, (), now_ms..now_ms.saturating_add(REFUSED_MS)),
+            Ok(Some(accepted)) => self.accepted.put(
+                review,
+                accepted.clone(),
+                weight(&accepted.0),
+                now_ms..now_ms.saturating_add(ACCEPTED_MS),
+            ),
+            Ok(None) => self.refused.put(review, (), 0, now_ms..now_ms.saturating_add(REFUSED_MS)),
             Err(why) if !was_failing => tracing::warn!(why, "the token webhook fails: its users get 401"),
             Err(_) => {}
         }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 use super::key::Key;
 use super::spec;
 use crate::external::WAITING_MAX;
-use crate::jws::Compact;
+use crate::jws::{Compact, member};
 use hanse_api_egress::Caller;
 use hanse_api_egress::endpoint::Endpoint;
 
@@ -86,10 +86,11 @@ impl KeySet {
     /// Checks that a key of the issuer has signed the token.
     pub(super) async fn verify(&self, token: &Compact<'_>, now_ms: u64) -> Result<(), &'static str> {
         let (head, signature) = token.signature().ok_or("the token is malformed")?;
+        let message = token.message(&head).ok_or("the token is malformed")?;
         let is_signed = || {
             let keys = self.fetcher.keys.load();
             let mut named = keys.iter().filter(|key| key.fits(&head)).take(KEYS_TRIED_MAX);
-            named.any(|key| key.has_signed(&head.algorithm, token.signed.as_bytes(), &signature))
+            named.any(|key| key.has_signed(&head.algorithm, &message, &signature))
         };
         if is_signed() {
             if !self.is_due(now_ms, KEYS_AGE_MS_MAX) {
@@ -196,11 +197,11 @@ impl Fetcher {
     }
 
     fn locate(&self, discovery: &Value) -> Result<Arc<Endpoint>, String> {
-        if discovery["issuer"] != self.issuer {
+        if *member(discovery, "issuer") != self.issuer {
             let url = self.discovery.url();
             return Err(format!("{url} names another issuer: copy its `issuer` to issuer.url exactly"));
         }
-        let location = self.discovery.at(discovery["jwks_uri"].as_str().unwrap_or_default());
+        let location = self.discovery.at(member(discovery, "jwks_uri").as_str().unwrap_or_default());
         let location = Arc::new(location.map_err(|error| format!("jwks_uri: {error}"))?);
         self.location.store(Some(Arc::clone(&location)));
         Ok(location)
@@ -208,13 +209,14 @@ impl Fetcher {
 
     async fn keys_at(&self, location: &Arc<Endpoint>) -> Result<Vec<Key>, String> {
         let set = self.json(location).await?;
-        let keys = set["keys"].as_array().ok_or("the answer of jwks_uri has no list of keys")?;
+        let keys = member(&set, "keys").as_array().ok_or("the answer of jwks_uri has no list of keys")?;
         Ok(keys.iter().filter_map(Key::read).take(KEYS_MAX).collect())
     }
 
     async fn json(&self, endpoint: &Arc<Endpoint>) -> Result<Value, String> {
         let body = self.caller.get(endpoint).await.map_err(|fault| format!("{}: {fault}", endpoint.url()))?;
-        serde_json::from_slice(&body).map_err(|error| format!("{} is no JSON: {error}", endpoint.url()))
+        // The parser's message would quote the page.
+        hanse_schema::json::parse(&body).or(Err(format!("{} is no JSON", endpoint.url())))
     }
 }
 

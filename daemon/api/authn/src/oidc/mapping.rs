@@ -13,6 +13,7 @@ use hanse_cel::value::map::{Key, Map};
 use hanse_cel::value::shape::Shape;
 use serde_json::{Value, json};
 
+use super::claims::strings;
 use super::spec;
 use crate::external;
 use crate::token::CREDENTIAL_KEY;
@@ -142,6 +143,8 @@ impl Source {
     /// Each environment has one variable, which is the input.
     fn value(&self, input: &Value, budget: &mut Budget) -> Result<Value, String> {
         match &self.origin {
+            // Go reads null into a string as the empty one.
+            Origin::Claim(name) if input.get(name).is_some_and(Value::is_null) => Ok("".into()),
             Origin::Claim(name) => Ok(input[name].clone()),
             Origin::Expression(program) => {
                 let input = variable_of(input).map_err(|error| format!("{}: {error}", self.field))?;
@@ -201,15 +204,6 @@ fn variable_of(input: &Value) -> Result<CelValue<'_>, EvalError> {
         entries.extend(Key::of(&CelValue::str(name)).zip(Some(CelValue::from_json(json, &Shape::Claim)?)));
     }
     Ok(CelValue::Map(Map::new(entries)))
-}
-
-/// Reads null, a string, or a list of strings.
-pub(super) fn strings(value: &Value) -> Option<Vec<String>> {
-    match value {
-        Value::Null => Some(Vec::new()),
-        Value::String(one) => Some(vec![one.clone()]),
-        other => other.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect(),
-    }
 }
 
 fn extra_sources(entries: &[spec::Extra]) -> Result<BTreeMap<String, Source>, String> {

@@ -7,7 +7,7 @@ use hanse_schema::metadata;
 use serde_json::Value;
 
 use super::login::LoginIssuer;
-use super::{JwtAuthenticator, JwtIssuer, spec};
+use super::{JwtAuthenticator, JwtIssuer, claims, spec};
 use crate::directory::SOURCE;
 use crate::external::ResultCache;
 use crate::jws::Compact;
@@ -50,5 +50,5 @@ impl StoredIssuer {
 
 /// The unverified issuer that a token names; `None` if it is no JWT.
 pub fn named_by(token: &str) -> Option<String> {
-    Compact::new(token)?.issuer()
+    claims::issuer(&Compact::new(token)?)
 }
