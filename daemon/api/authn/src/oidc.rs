@@ -7,6 +7,7 @@
 //! Source: k8s.io/apiserver v0.36, plugin/pkg/authenticator/token/oidc and pkg/apis/apiserver/validation.
 
 mod claims;
+mod distributed;
 mod key;
 pub mod key_set;
 pub mod login;
@@ -22,6 +23,7 @@ use crate::external::{ResultCache, weight};
 use crate::fingerprint::{self, Fingerprints};
 use crate::jws::Compact;
 use crate::user::User;
+use distributed::{ClaimFetcher, ClaimSource};
 use hanse_api_egress::Caller;
 use key_set::KeySet;
 use login::LoginIssuer;
@@ -77,6 +79,7 @@ pub struct JwtAuthenticator {
 struct JwtIssuer {
     spec: spec::Issuer,
     keys: Arc<KeySet>,
+    distributed: ClaimFetcher,
     mapping: Mapping,
 }
 
@@ -143,6 +146,7 @@ impl JwtIssuer {
         }
         Ok(Self {
             keys: Arc::new(KeySet::new(&entry.issuer, caller.clone())?),
+            distributed: ClaimFetcher::new(),
             mapping: Mapping::new(&entry)?,
             spec: entry.issuer,
         })
@@ -151,8 +155,16 @@ impl JwtIssuer {
     /// The user and the expiry time. A token holds its parsed claims, which can be large, only while it waits for nothing.
     async fn user(&self, token: &Compact<'_>, now_ms: u64) -> Result<(User, u64), String> {
         self.keys.verify(token, now_ms).await?;
-        let claims = claims::read(token)?;
+        let mut claims = claims::read(token)?;
         let expires_ms = claims::expiry_ms(&claims, &self.spec.audiences, now_ms)?;
+        if let Some(name) = self.mapping.groups_claim()
+            && let Some(source) = ClaimSource::of(&claims, name)?
+        {
+            drop(claims);
+            let fetched = Box::pin(self.distributed.fetch(self, &source, name, now_ms)).await;
+            claims = claims::read(token)?;
+            claims[name] = fetched.map_err(|why| format!("the distributed claim {name}: {why}"))?;
+        }
         Ok((self.mapping.user(&claims)?, expires_ms))
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
@@ -81,6 +82,19 @@ impl KeySet {
             progress: watch::Sender::new(Progress::default()),
         };
         Self { fetcher: Arc::new(fetcher), task: Mutex::default(), waiting: Semaphore::new(WAITING_MAX) }
+    }
+
+    /// The key set of another issuer, whose server is verified against the same certificates.
+    pub(super) fn of_other(&self, issuer: &str) -> Result<Self, String> {
+        let discovery = self.fetcher.discovery.at(&discovery_url(issuer)).map_err(|error| format!("iss: {error}"))?;
+        Ok(Self::at(issuer, discovery, self.fetcher.caller.clone()))
+    }
+
+    /// Fetches a page as the keys are fetched, with a bearer token unless that is empty.
+    pub(super) async fn get(&self, url: &str, token: &str) -> Result<Bytes, String> {
+        let endpoint = self.fetcher.discovery.at(url).map_err(|error| error.to_string())?;
+        let endpoint = if token.is_empty() { endpoint } else { endpoint.with_token(token)? };
+        self.fetcher.caller.get(&Arc::new(endpoint)).await.map_err(|fault| fault.to_string())
     }
 
     /// Checks that a key of the issuer has signed the token.

@@ -73,9 +73,16 @@ impl Mapping {
         })
     }
 
+    /// The claim that has the groups, unless an expression computes them.
+    pub(super) fn groups_claim(&self) -> Option<&str> {
+        match &self.groups.as_ref()?.origin {
+            Origin::Claim(name) => Some(name),
+            Origin::Expression(_) => None,
+        }
+    }
+
     pub(super) fn user(&self, claims: &Value) -> Result<User, String> {
         let budget = &mut Budget::new(TOKEN_COST_MAX);
-        self.groups.iter().try_for_each(|groups| groups.expect_in_token(claims))?;
         self.claim_rules.iter().try_for_each(|rule| rule.check(claims, budget))?;
         let is_email = matches!(&self.username.origin, Origin::Claim(claim) if claim == "email");
         if is_email && claims.get("email_verified").is_some_and(|verified| *verified != true) {
@@ -122,22 +129,6 @@ impl Source {
     fn expression(field: String, environment: &Environment, text: &str, result: &[Type]) -> Result<Self, String> {
         let program = Program::compile(environment, text, result).map_err(|error| format!("{field}: {error}"))?;
         Ok(Self { field, prefix: String::new(), origin: Origin::Expression(program) })
-    }
-
-    /// Rejects a distributed claim (OpenID Connect Core, 5.6.2). Otherwise a rule about its values would pass on the
-    /// absent claim.
-    fn expect_in_token(&self, claims: &Value) -> Result<(), String> {
-        let (Origin::Claim(name), names) = (&self.origin, &claims["_claim_names"]) else { return Ok(()) };
-        if claims.get(name).is_some()
-            || names.is_null()
-            || names.as_object().is_some_and(|names| !names.contains_key(name))
-        {
-            return Ok(());
-        }
-        Err(format!(
-            "{}: the claim {name} is distributed, which is not supported: let the issuer put it into the token",
-            self.field
-        ))
     }
 
     /// Each environment has one variable, which is the input.

@@ -83,6 +83,12 @@ impl Egress for Provider {
             let point = self.key.lock().unwrap().public_key().as_ref().to_vec();
             let [x, y] = [&point[1..33], &point[33..]].map(|part| URL_SAFE_NO_PAD.encode(part));
             json!({"keys": [7, {"kty": "oct"}, {"kty": "RSA", "n": "", "e": "AA"}, {"kty": "EC", "crv": "P-256", "x": x, "y": y}]})
+        } else if let Some((_, group)) = call.endpoint.url().split_once("/groups/") {
+            let stranger = Self::new();
+            let signer = if group == "forged" { &*stranger } else { self };
+            let audience = if group == "foreign" { "other" } else { "hanse" };
+            let token = signer.token("ES256", &json!({"groups": [group], "aud": audience}));
+            return Box::pin(std::future::ready(Ok(token.into())));
         } else {
             json!({"issuer": "https://a.test", "jwks_uri": "https://a.test/keys?p=1"})
         };
@@ -163,9 +169,11 @@ jwt:
   userValidationRules:
   - expression: "!('JTI=bad' in user.extra.?authentication__dot__kubernetes__dot__io__slash__credential__dash__id.orValue([]))"
     message: revoked
+  - {expression: "!('banned' in user.groups)", message: banned}
 "#;
     let provider = Provider::new();
     let file = provider.parse(RULES).unwrap();
+    let at = |url: &str| json!({"_claim_names": {"groups": "src1"}, "_claim_sources": {"src1": {"endpoint": url}}});
     for (changes, why) in [
         (json!({"jti": "bad"}), "revoked"),
         (json!({"jti": "good", "iat": NOW_S, "tries": 2, "acme": {"is-locked": false}}), ""),
@@ -175,6 +183,12 @@ jwt:
         (json!({"tries": 3}), "tries"),
         (json!({"_claim_names": {"groups": "src1"}}), "distributed"),
         (json!({"_claim_names": "groups"}), "distributed"),
+        (at("https://a.test/groups/dev"), ""),
+        (at("https://a.test/groups/banned"), "banned"),
+        (at("https://a.test/groups/forged"), "no key"),
+        (at("https://a.test/groups/foreign"), "another audience"),
+        (at("https://a.test/other"), "names no issuer"),
+        (at("http://a.test/groups/dev"), "'https' is the only"),
         (json!({"_claim_names": {"groups": "src1"}, "groups": ["dev"]}), ""),
         (json!({"_claim_names": {"address": "src1"}, "_claim_sources": {}}), ""),
     ] {
