@@ -202,20 +202,27 @@ impl Authenticator {
             let audiences = bearer.audiences.clone();
             return Ok((Holder::Account(Box::new(bearer)), audiences));
         }
+        let why = match self.person(token, now_ms).await {
+            Some(Ok(user)) if for_api => return Ok((Holder::Known(user), own)),
+            Some(Ok(_)) => return Err(TokenError::Unknown),
+            // As upstream, the webhook may know a token that its issuer's entry refuses, such as one for another audience.
+            Some(Err(why @ TokenError::Oidc(_))) => Some(why),
+            Some(Err(why)) => return Err(why),
+            None => None,
+        };
+        let Some(webhook) = self.webhook.load_full() else { return Err(why.unwrap_or(TokenError::Unknown)) };
+        let reviewed = Box::pin(webhook.user(token, desired, &own, now_ms)).await;
+        reviewed.map(|(user, audiences)| (Holder::Known(user), audiences)).map_err(|last| why.unwrap_or(last))
+    }
+
+    /// The user of a token that names an issuer of the file, or a user or an issuer of the federation.
+    async fn person(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, TokenError>> {
         if let Some(configuration) = self.configuration.load_full()
             && let Some(user) = Box::pin(configuration.jwt.user(token, now_ms)).await
         {
-            let user = user.map_err(TokenError::Oidc)?;
-            return if for_api { Ok((Holder::Known(user), own)) } else { Err(TokenError::Unknown) };
+            return Some(user.map_err(TokenError::Oidc));
         }
-        if let Some(directory) = &self.directory
-            && let Some(user) = directory.user(token, now_ms).await
-        {
-            return if for_api { Ok((Holder::Known(user?), own)) } else { Err(TokenError::Unknown) };
-        }
-        let webhook = self.webhook.load_full().ok_or(TokenError::Unknown)?;
-        let (user, audiences) = Box::pin(webhook.user(token, desired, &own, now_ms)).await?;
-        Ok((Holder::Known(user), audiences))
+        self.directory.as_ref()?.user(token, now_ms).await
     }
 
     /// The issuers to advertise to `hanse login`: those of the file, and those of the federation that have another URL.
