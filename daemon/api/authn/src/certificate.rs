@@ -2,6 +2,7 @@
 //! so a client with an unknown or expired certificate gets 401, on which it renews, and may use other credentials.
 
 pub mod scoped;
+pub mod version1;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -134,7 +135,8 @@ impl ClientCertVerifier for KeyPossession {
     }
 }
 
-/// A leaf that rustls cannot parse (X.509 version 1, for example) never verifies, so its key needs no proof.
+/// A leaf that neither rustls nor [`version1`] can parse never verifies, so its key needs no proof.
 fn excuse_unreadable(leaf: &CertificateDer<'_>, error: Error) -> Result<HandshakeSignatureValid, Error> {
-    if ParsedCertificate::try_from(leaf).is_ok() { Err(error) } else { Ok(HandshakeSignatureValid::assertion()) }
+    let is_readable = ParsedCertificate::try_from(leaf).is_ok() || version1::parsed(leaf).is_some();
+    if is_readable { Err(error) } else { Ok(HandshakeSignatureValid::assertion()) }
 }

@@ -28,6 +28,7 @@ use crate::heads::{self, Heads};
 use crate::socket::Socket;
 use crate::tcp::Tcp;
 use hanse_api_authn::certificate::KeyPossession;
+use hanse_api_authn::certificate::version1::WithVersion1;
 use hanse_api_http::limits::{
     ACCEPT_PAUSE, CLOSING_TIMEOUT, ConnectionLimits, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, HEADER_TIMEOUT, HEADERS_MAX,
     KEEPALIVE, PING_INTERVAL, PING_TIMEOUT, PULSE_INTERVAL, RECEIVE_WINDOW_BYTES, SHUTDOWN_TIMEOUT,
@@ -53,11 +54,13 @@ pub enum TlsError {
 /// None of the authorities can be used.
 pub fn client_verifier(authorities: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     let mut roots = RootCertStore::empty();
-    for authority in authorities {
-        roots.add(authority)?;
+    for authority in &authorities {
+        roots.add(authority.clone())?;
     }
     let provider = hanse_trust::algorithms::provider();
-    Ok(WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build()?)
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).allow_unauthenticated().build()?;
+    Ok(Arc::new(WithVersion1::new(verifier, authorities)))
 }
 
 /// The listener's TLS configuration: TLS 1.2 and 1.3, HTTP/2 preferred, and client certificates if there is a verifier.
