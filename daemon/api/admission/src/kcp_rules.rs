@@ -9,6 +9,7 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::ROOT;
 use serde_json::Value;
 
+use hanse_api_authn::token::workspace_issuer::{ISSUER_BASE, check_base};
 use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::rule::TENANCY;
 use hanse_api_context::Context;
@@ -122,6 +123,15 @@ fn of_logical_cluster(context: &Context<'_>, object: &Value, old: &Value) -> Res
             old["status"]["phase"]
         );
         return Err(forbidden(context, object, why));
+    }
+    if let Some(base) = metadata::annotation(object, ISSUER_BASE)
+        && let Err(rule) = check_base(base)
+    {
+        return Err(invalid(
+            context,
+            object,
+            Cause::invalid(format!("metadata.annotations[{ISSUER_BASE}]"), base, rule),
+        ));
     }
     for key in [OBJECTS_MAX, BYTES_MAX] {
         if let Some(limit) =

@@ -197,18 +197,25 @@ impl Authenticator {
             return Ok((Holder::Known(user), own));
         }
         let desired = desired.unwrap_or(&own);
+        let mut of_account = None;
         if let Some(issuer) = self.issuer.as_ref().filter(|issuer| issuer.is_named_by(token)) {
-            let bearer = issuer.verify(token, desired, now_ms, &self.of_home)?;
-            let audiences = bearer.audiences.clone();
-            return Ok((Holder::Account(Box::new(bearer)), audiences));
+            match issuer.verify(token, desired, now_ms, &self.of_home) {
+                Ok(bearer) => {
+                    let audiences = bearer.audiences.clone();
+                    return Ok((Holder::Account(Box::new(bearer)), audiences));
+                }
+                Err(why) if issuer.is_default_of(token) => return Err(why),
+                // A workspace, of this federation or another, may be configured as an OIDC issuer.
+                Err(why) => of_account = Some(why),
+            }
         }
-        let why = match self.person(token, now_ms).await {
-            Some(Ok(user)) if for_api => return Ok((Holder::Known(user), own)),
-            Some(Ok(_)) => return Err(TokenError::Unknown),
+        let why = match (self.person(token, now_ms).await, of_account) {
+            (Some(Ok(user)), _) if for_api => return Ok((Holder::Known(user), own)),
+            (Some(Ok(_)), _) => return Err(TokenError::Unknown),
             // As upstream, the webhook may know a token that its issuer's entry refuses, such as one for another audience.
-            Some(Err(why @ TokenError::Oidc(_))) => Some(why),
-            Some(Err(why)) => return Err(why),
-            None => None,
+            (Some(Err(why @ TokenError::Oidc(_))), _) => Some(why),
+            (None, why @ (None | Some(TokenError::Signature | TokenError::Unknown))) => why,
+            (Some(Err(why)), _) | (None, Some(why)) => return Err(why),
         };
         let Some(webhook) = self.webhook.load_full() else { return Err(why.unwrap_or(TokenError::Unknown)) };
         let reviewed = Box::pin(webhook.user(token, desired, &own, now_ms)).await;

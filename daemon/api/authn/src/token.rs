@@ -12,13 +12,14 @@
 //! A token is a secret: no part of it appears in a log, an error or `Debug` output. Sources: KEP-1205, RFC 7519,
 //! k8s.io/kubernetes/pkg/serviceaccount; kcp adds the claim `kubernetes.io/clusterName`.
 //!
-//! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `account`, `page`.
+//! Reading order: `claims`, `signer`, `keys`, [`Issuer`], `account`, `page`, [`workspace_issuer`].
 
 pub mod account;
 mod claims;
 mod keys;
 pub mod page;
 mod signer;
+pub mod workspace_issuer;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -42,7 +43,7 @@ use signer::Signer;
 
 /// Signs tokens and checks them. The same in all daemons of a region.
 pub struct Issuer {
-    /// `iss` of all tokens, and the audience of the API itself.
+    /// The default `iss` of tokens, and the audience of the API itself.
     name: String,
     pub(super) keys: ArcSwap<Keys>,
     published: watch::Sender<String>,
@@ -182,8 +183,16 @@ impl Issuer {
     /// # Errors
     /// 413 if the token is too large for a header, 500 if the system's random number generator fails.
     pub fn sign(&self, grant: Grant<'_>) -> Result<String, ApiError> {
+        self.sign_as(None, grant)
+    }
+
+    /// Like [`Issuer::sign`], in the name of the workspace's own issuer if it has one.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn sign_as(&self, own: Option<String>, grant: Grant<'_>) -> Result<String, ApiError> {
         let claims = Claims {
-            issuer: self.name.clone(),
+            issuer: own.unwrap_or_else(|| self.name.clone()),
             subject: user_name(grant.namespace, &grant.account.name),
             audiences: Audiences::Many(grant.audiences),
             expires: grant.seconds.map(|seconds| grant.issued.saturating_add(seconds)),
@@ -213,9 +222,14 @@ impl Issuer {
         self.keys.load().signing.sign(payload)
     }
 
-    /// Whether the token's unverified `iss` claim names this issuer.
+    /// Whether the token's unverified `iss` claim names this issuer, or has the form of a workspace's own.
     pub fn is_named_by(&self, token: &str) -> bool {
-        Compact::new(token).and_then(|token| token.issuer()).is_some_and(|issuer| issuer == self.name)
+        named_issuer(token).is_some_and(|url| url == self.name || workspace_issuer::cluster_of(&url).is_some())
+    }
+
+    /// Whether the token's unverified `iss` claim is the default one, which no OIDC issuer may have.
+    pub(crate) fn is_default_of(&self, token: &str) -> bool {
+        named_issuer(token).is_some_and(|url| url == self.name)
     }
 
     /// Checks signature, audience and time, which is everything that does not need the account.
@@ -235,7 +249,7 @@ impl Issuer {
             homes.iter().find_map(|keys| keys.claims(token).ok()).ok_or(refused)
         })?;
         let cluster = ClusterId::new(&claims.private.cluster).or(Err(TokenError::Unknown))?;
-        if claims.issuer != self.name {
+        if claims.issuer != self.name && workspace_issuer::cluster_of(&claims.issuer) != Some(cluster.as_str()) {
             return Err(TokenError::Unknown);
         }
         let audiences = claims.audiences.among(desired);
@@ -252,6 +266,10 @@ impl fmt::Debug for Issuer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Issuer").field("name", &self.name).finish_non_exhaustive()
     }
+}
+
+fn named_issuer(token: &str) -> Option<String> {
+    Compact::new(token)?.issuer()
 }
 
 /// The logical cluster in the token's unverified claims.

@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use hanse_base::clock::Clock;
 use hanse_base::id::ClusterId;
 use hanse_base::random::Random;
+use hanse_store::state::State;
 use tokio::sync::watch;
 
 use crate::metrics::Metrics;
 use crate::provider_watches::ProviderWatches;
 use crate::traffic::Traffic;
 use hanse_api_authn::authenticate::Authenticator;
-use hanse_api_authn::token::Issuer;
+use hanse_api_authn::token::{Issuer, workspace_issuer};
 use hanse_api_authn::user::User;
 use hanse_api_authz::people::People;
 use hanse_api_authz::policies::RbacCache;
@@ -88,6 +89,11 @@ impl Services {
     /// The signer of service account tokens, if the daemon has a key.
     pub fn issuer(&self) -> Option<&Arc<Issuer>> {
         self.authenticator.issuer()
+    }
+
+    /// The URL of the logical cluster's own issuer of service account tokens; `None` if it has the default one.
+    pub fn own_issuer(&self, state: &State, cluster: &ClusterId) -> Option<String> {
+        workspace_issuer::url(self.policies.held(state, cluster).description(), cluster)
     }
 
     /// Like [`Services::issuer`], for callers that require one.

@@ -13,6 +13,7 @@ use hanse_store::published::{AUTHENTICATIONS, OF_ALL, OF_PROVIDERS, PEOPLE, WORK
 use hanse_store::state::{ROOT, State};
 use serde_json::{Value, json};
 
+use hanse_api_authn::token::workspace_issuer::ISSUER_BASE;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
@@ -102,14 +103,7 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
             }
             json!({"metadata": metadata, "rules": rules})
         }
-        LOGICAL_CLUSTERS => {
-            match metadata::annotation(&object, REQUIRED_GROUPS) {
-                Some(groups) => metadata["annotations"] = json!({REQUIRED_GROUPS: groups}),
-                None if matches!(object["status"]["phase"].as_str(), Some("Ready" | "Deleting")) => return None,
-                None => {}
-            }
-            json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]})
-        }
+        LOGICAL_CLUSTERS => of_logical_cluster(&object, metadata)?,
         SHARDS if metadata::annotation(&object, REPRESENTATION).is_some() => return None,
         SHARDS => object,
         AGENTS | MOUNTS => json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]}),
@@ -142,6 +136,18 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
         _ if object["webhooks"].is_array() => json!({"metadata": metadata, "webhooks": object["webhooks"]}),
         _ => json!({"metadata": metadata, "spec": object["spec"]}),
     })
+}
+
+/// The excerpt of a LogicalCluster; `None` for the usual one, about which other regions need to know nothing.
+fn of_logical_cluster(object: &Value, mut metadata: Value) -> Option<Value> {
+    for key in [REQUIRED_GROUPS, ISSUER_BASE] {
+        if let Some(value) = metadata::annotation(object, key) {
+            metadata["annotations"][key] = value.into();
+        }
+    }
+    let is_usual =
+        metadata["annotations"].is_null() && matches!(object["status"]["phase"].as_str(), Some("Ready" | "Deleting"));
+    (!is_usual).then(|| json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]}))
 }
 
 /// The excerpt of a ClusterRoleBinding without the fields that follow from the others. Every workspace has one.

@@ -35,9 +35,10 @@ pub(crate) fn page(services: &Services, request: &Request, place: &RouteTarget) 
             let of = |group: &GroupId| services.region_keys.of_group(&state, group);
             let mut keys = vec![issuer.public_keys()];
             keys.extend(copy::groups(&state).iter().filter_map(of));
-            let mut url = services.url.clone();
+            let (mut url, mut own) = (services.url.clone(), None);
             // If regions have their own keys, a logical cluster lists only those of its home and its former homes.
             if let RouteTarget::Here(located) = place {
+                own = services.own_issuer(&state, &located.cluster);
                 let mut counting = services.region_keys.of_cluster(&state, &located.cluster);
                 if counting.is_empty() || region_keys::signers(&state, &located.cluster).contains(&state.group()) {
                     counting.insert(0, issuer.public_keys());
@@ -51,7 +52,7 @@ pub(crate) fn page(services: &Services, request: &Request, place: &RouteTarget) 
                     url = format!("{url}/clusters/{}", located.cluster);
                 }
             }
-            Ok(token::page::page(issuer, &keys, *path, &url))
+            Ok(token::page::page(issuer, own.as_deref(), &keys, *path, &url))
         }
         _ => Err(ApiError::NoSuchPath),
     }

@@ -52,7 +52,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     warnings.extend(told);
     let mut request = new.object;
     let secret = bound(call, &state, &request["spec"]["boundObjectRef"])?;
-    grant(call, issuer, account, secret, &mut request)?;
+    grant(call, &state, issuer, account, secret, &mut request)?;
     let request = redecode(&TOKEN_REQUEST, &request, FieldValidation::Ignore)?.value;
     let (version, kind) = (TOKEN_REQUEST.api_version(), &*TOKEN_REQUEST.kind);
     let written = (&authentication::TOKEN_REQUEST, (&*version, kind));
@@ -138,6 +138,7 @@ fn bound(call: &Call<'_>, state: &State, desired: &Value) -> Result<Option<Refer
 /// Signs the token, and puts it and its expiry into the request's status.
 fn grant(
     call: &Call<'_>,
+    state: &State,
     issuer: &Issuer,
     account: Reference,
     secret: Option<Reference>,
@@ -148,7 +149,7 @@ fn grant(
     let now_ms = call.now_ms();
     let seconds = request["spec"]["expirationSeconds"].as_u64().unwrap_or_default();
     let audiences = request["spec"]["audiences"].as_array().into_iter().flatten();
-    let token = issuer.sign(Grant {
+    let grant = Grant {
         cluster,
         namespace,
         account,
@@ -157,7 +158,8 @@ fn grant(
         id: stored_object::uuid(&*call.services.random),
         issued: now_ms / 1_000,
         seconds: Some(seconds),
-    })?;
+    };
+    let token = issuer.sign_as(call.services.own_issuer(state, cluster), grant)?;
     let end = Moment::from_unix_ms(now_ms.saturating_add(seconds.saturating_mul(1_000))).format(Precision::Seconds);
     request["status"] = serde_json::json!({"token": token, "expirationTimestamp": end});
     Ok(())

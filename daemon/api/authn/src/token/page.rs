@@ -14,16 +14,16 @@ use hanse_api_http::body::{Body, Response};
 use hanse_api_http::request::OpenIdPath;
 
 /// Builds the document for `path`. `url` is the address of the logical cluster, or of the host, for clients of this
-/// region.
-pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Response {
+/// region. A workspace's `own` issuer replaces both the default one and that address.
+pub fn page(issuer: &Issuer, own: Option<&str>, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &str) -> Response {
     let mut seen = BTreeSet::new();
     let distinct = keys.iter().flat_map(|keys| keys.all()).filter(|key| seen.insert(&key.id));
     let (media_type, content) = match path {
         OpenIdPath::Configuration => (
             "application/json",
             json!({
-                "issuer": issuer.name,
-                "jwks_uri": format!("{url}/openid/v1/jwks"),
+                "issuer": own.unwrap_or(&issuer.name),
+                "jwks_uri": format!("{}/openid/v1/jwks", own.unwrap_or(url)),
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
                 "id_token_signing_alg_values_supported": [ALGORITHM],
@@ -35,6 +35,8 @@ pub fn page(issuer: &Issuer, keys: &[Arc<PublicKeys>], path: OpenIdPath, url: &s
     };
     let mut response = Response::new(Body::whole(Bytes::from(content.to_string())));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
-    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
+    // A move gives a workspace another key at once, and Go's verifiers fetch no page before its time is over.
+    let caching = if own.is_some() { "public, max-age=60" } else { "public, max-age=3600" };
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static(caching));
     response
 }

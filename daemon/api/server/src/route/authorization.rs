@@ -104,7 +104,8 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     let is_question = authenticated.forwarded && is_question(&authenticated.request);
     if authenticated.credentials == ClientCredentials::Anonymous {
         if !is_question {
-            return Err(authenticated.refused(DENIED));
+            let target = public_keys(services, authenticated).filter(|_| desired.is_none());
+            return target.map(Permit::to).ok_or_else(|| authenticated.refused(DENIED));
         }
         authenticated.user = Arc::new(User::restorer());
     }
@@ -163,6 +164,24 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
         }
     }
     Ok(Permit::to(RouteTarget::Here(located)))
+}
+
+/// Allows a request without credentials for the OpenID pages, if a binding grants it. The local policy decides, however
+/// old: the keys are no secret, and a stranger must cause no work in another region.
+fn public_keys(services: &Services, authenticated: &AuthenticatedRequest<'_>) -> Option<RouteTarget> {
+    let AuthenticatedRequest { request, user, .. } = authenticated;
+    if !matches!(request.kind, RequestKind::OpenId(_)) || request.export.is_some() || request.lifecycle.is_some() {
+        return None;
+    }
+    let state = services.federation.local().read_local();
+    let (cluster, target) = match &request.target {
+        Target::Host => (root(), RouteTarget::Host),
+        Target::Cluster(text) => {
+            look(&state, text).map(|located| (located.cluster.clone(), RouteTarget::Here(located)))?
+        }
+        Target::Wildcard => return None,
+    };
+    Rights::of(user, &services.policies.held(&state, &cluster)).grant(&Action::of(request)).then_some(target)
 }
 
 /// Every daemon authorizes requests for mounted clusters and their agents, so they keep working when the home is down.

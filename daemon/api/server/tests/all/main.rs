@@ -45,6 +45,7 @@ mod shared_roles;
 mod tenants;
 mod token_webhook;
 mod tokens;
+mod tokens_outside;
 mod top;
 mod types;
 mod watches;
