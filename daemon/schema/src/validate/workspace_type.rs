@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::workspace::type_reference;
 use super::{at, items, text};
-use crate::cause::Cause;
+use crate::cause::{Cause, CauseReason};
 use crate::metadata;
 
 /// Maximum length of each list of references in a type. Each item costs a lookup when a workspace is created.
@@ -41,10 +41,6 @@ pub(crate) fn workspace_type(object: &Value, causes: &mut Vec<Cause>) {
 /// user.
 pub(crate) fn authentication(object: &Value, causes: &mut Vec<Cause>) {
     causes.extend(at(object, &["spec", "jwt"]).is_none().then(|| Cause::required("spec.jwt", "")));
-    let claim_or_expression = |source: &Value, field: String| {
-        let is_wrong = text(source, &["claim"]).is_empty() == text(source, &["expression"]).is_empty();
-        is_wrong.then(|| Cause::required(field, "either claim or expression"))
-    };
     each(&object["spec"], &["jwt"], causes, |jwt, field, causes| {
         causes.extend(
             text(jwt, &["issuer", "url"]).is_empty().then(|| Cause::required(format!("{field}.issuer.url"), "")),
@@ -52,16 +48,30 @@ pub(crate) fn authentication(object: &Value, causes: &mut Vec<Cause>) {
         for part in ["username", "groups", "uid"] {
             let source = &jwt["claimMappings"][part];
             if part == "username" || source.as_object().is_some_and(|fields| !fields.is_empty()) {
-                causes.extend(claim_or_expression(source, format!("{field}.claimMappings.{part}")));
+                claim_or_expression(source, &format!("{field}.claimMappings.{part}"), causes);
             }
         }
-        let rules = items(jwt, &["claimValidationRules"]).iter().enumerate();
-        causes.extend(
-            rules.filter_map(|(index, rule)| {
-                claim_or_expression(rule, format!("{field}.claimValidationRules[{index}]"))
-            }),
-        );
+        for (index, rule) in items(jwt, &["claimValidationRules"]).iter().enumerate() {
+            claim_or_expression(rule, &format!("{field}.claimValidationRules[{index}]"), causes);
+        }
     });
+}
+
+/// The rules of kcp's CRD for a mapping or a validation rule, with their messages. Unlike kcp, it takes an expression
+/// without a message, and a claim without a required value, because both work.
+fn claim_or_expression(source: &Value, field: &str, causes: &mut Vec<Cause>) {
+    let has = |name: &str| !text(source, &[name]).is_empty();
+    let rules = [
+        (!has("claim") && !has("expression"), "either claim or expression must be specified"),
+        (has("claim") && has("expression"), "claim and expression cannot both be specified"),
+        (!has("claim") && source["prefix"].is_string(), "prefix can only be specified when claim is specified"),
+        (!has("claim") && has("requiredValue"), "requiredValue can only be specified when claim is specified"),
+        (!has("expression") && has("message"), "message can only be specified when expression is specified"),
+    ];
+    for (_, rule) in rules.into_iter().filter(|(is_broken, _)| *is_broken) {
+        let message = format!("Invalid value: {rule}");
+        causes.push(Cause { reason: CauseReason::Invalid, field: field.to_owned(), message });
+    }
 }
 
 fn each(spec: &Value, path: &[&str], causes: &mut Vec<Cause>, check: impl Fn(&Value, &str, &mut Vec<Cause>)) {

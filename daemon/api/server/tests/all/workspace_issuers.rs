@@ -9,7 +9,7 @@ use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 
-use crate::fixture::{MAPS, NOW_MS, synchronize};
+use crate::fixture::{MAPS, NOW_MS, region, synchronize};
 use crate::hook::{Certificate, Hook};
 use crate::tenants::{ACME, SHOP, WORKSPACES, named, publish, tenants};
 use crate::types::{define, typed};
@@ -79,4 +79,24 @@ async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
     us.get_by(&token, &maps).await.expect(200);
     us.clock.0.fetch_add(86_401_000, Relaxed);
     us.get_by(&token, &maps).await.expect(401);
+}
+
+#[tokio::test]
+async fn a_mapping_or_a_rule_that_cannot_work_is_refused_as_in_kcp() {
+    let (region, good) = (region(), json!({"claim": "sub", "prefix": ""}));
+    for (username, rule, why) in [
+        (json!({"expression": "claims.sub", "prefix": ""}), None, "username: Invalid value: prefix can only be"),
+        (json!({"expression": "claims.sub", "claim": "sub"}), None, "claim and expression cannot both be specified"),
+        (json!({}), None, "either claim or expression must be specified"),
+        (good.clone(), Some(json!({"expression": "true", "requiredValue": "a"})), "[0]: Invalid value: requiredValue"),
+        (good, Some(json!({"claim": "a", "requiredValue": "b", "message": "c"})), "message can only be specified"),
+    ] {
+        let jwt = json!({
+            "issuer": {"url": "https://a.test", "audiences": ["a"]},
+            "claimMappings": {"username": username}, "claimValidationRules": rule.as_slice(),
+        });
+        let path = "/apis/tenancy.kcp.io/v1alpha1/workspaceauthenticationconfigurations";
+        let refusal = region.post(path, &json!({"metadata": {"name": "a"}, "spec": {"jwt": [jwt]}})).await.failure(422);
+        assert!(refusal.contains(why), "{refusal}");
+    }
 }
