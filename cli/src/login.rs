@@ -218,8 +218,8 @@ fn choose(page: &Value, wanted: Option<&str>, former: Option<&str>) -> Result<Re
     let chosen = match (wanted, &all[..]) {
         (_, []) => {
             return Err(
-                "the server offers no login: ask your administrator for other credentials, or to give an issuer \
-                        the field `login` in the daemons' AuthenticationConfiguration"
+                "the server offers no login: ask your administrator for other credentials, or to add an issuer with \
+                        `hanse issuer add`"
                     .to_owned(),
             );
         }
