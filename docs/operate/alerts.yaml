@@ -12,6 +12,11 @@ groups:
     for: 30s
     labels: {severity: critical}
     annotations: {summary: 'No other region reaches {{ $labels.region }}. Type `hanse status`, and follow docs/operate/disaster.md.'}
+  - alert: HanseRegionSilent
+    expr: max by (target_region) (up{job="hanse"}) == 0
+    for: 30s
+    labels: {severity: critical}
+    annotations: {summary: 'No daemon of {{ or $labels.target_region "Hanse" }} answers. Start them, or follow docs/operate/disaster.md.'}
   - alert: HanseStandbyDown
     expr: hanse_standby_up == 0
     for: 1m
