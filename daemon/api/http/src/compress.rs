@@ -1,5 +1,5 @@
 //! gzip compression of large responses, as in kube-apiserver: only non-streaming bodies over 128 KiB, for clients that
-//! accept it, at the fastest level. A watch is never compressed, because an event must not wait in a compressor's
+//! accept it, at the fastest level that shrinks them. A watch is never compressed, because an event must not wait in a compressor's
 //! window.
 //!
 //! A list consists mostly of stored objects' bytes, which are immutable. It is compressed in independent runs of about
@@ -81,12 +81,21 @@ impl Run {
         let plain = if let [only] = chunks { only.bytes() } else { written(0, chunks).into() };
         let mut sum = Crc::new();
         sum.update(&plain);
-        encoder.write_all(&plain)?;
-        encoder.flush()?;
-        let blocks = std::mem::take(encoder.get_mut()).into_boxed_slice().into();
-        encoder.reset(Vec::new())?;
+        let mut blocks = deflated(&plain, encoder)?;
+        // The fastest level has fixed codes only, which do not shrink base64 and enlarge random bytes.
+        if blocks.len() > plain.len() / 4 * 3 {
+            blocks = deflated(&plain, &mut DeflateEncoder::new(Vec::new(), Compression::new(2)))?;
+        }
         Ok(Arc::new(Self { blocks, sum }))
     }
+}
+
+fn deflated(plain: &[u8], encoder: &mut DeflateEncoder<Vec<u8>>) -> std::io::Result<Bytes> {
+    encoder.write_all(plain)?;
+    encoder.flush()?;
+    let blocks = std::mem::take(encoder.get_mut()).into_boxed_slice().into();
+    encoder.reset(Vec::new())?;
+    Ok(blocks)
 }
 
 /// The gzip header: deflate, no name, no time, unknown system (RFC 1952 §2.3).
@@ -120,6 +129,21 @@ mod tests {
             let mut back = Vec::new();
             flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut back).unwrap();
             assert!(back == expected);
+        }
+    }
+
+    #[test]
+    fn secrets_shrink_in_json_and_do_not_grow_in_protobuf() {
+        use base64::Engine;
+        use sha2::Digest;
+        let random: Vec<u8> = (0_u32..10_000).flat_map(|number| sha2::Sha256::digest(number.to_be_bytes())).collect();
+        let text = base64::engine::general_purpose::STANDARD.encode(&random);
+        for (plain, permille) in [(text.into_bytes(), 770), (random, 1_001)] {
+            let small = super::gzip(&[Bytes::from(plain.clone()).into()]).unwrap().concat();
+            assert!(small.len() * 1_000 <= plain.len() * permille, "{} of {}", small.len(), plain.len());
+            let mut back = Vec::new();
+            flate2::read::GzDecoder::new(&small[..]).read_to_end(&mut back).unwrap();
+            assert!(back == plain);
         }
     }
 
