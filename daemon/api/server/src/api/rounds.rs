@@ -118,6 +118,9 @@ impl Api {
                 if !info.passage.voids(home, &response) {
                     if let Some(attribution) = attribution {
                         attribution.count(&self.services, response.as_ref().err());
+                        if let (Some(record), Err(_)) = (&mut info.record, &response) {
+                            record.name_from(body);
+                        }
                     }
                     return Ok(response?.map(|body| people::until_removed(&self.services, &user, body)));
                 }

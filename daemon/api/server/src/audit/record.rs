@@ -152,6 +152,18 @@ impl Record {
         Ok(())
     }
 
+    /// Takes the name of an object that could not be created from the request, if the verb has read its body.
+    pub(crate) fn name_from(&mut self, request: &RequestBody) {
+        if let (Some(path), RequestBody::Whole(bytes)) = (&self.resource, request)
+            && path.verb == Verb::Create
+            && path.name.is_none()
+            && let Some(Value::String(name)) = body::name(path, bytes)
+            && !name.is_empty()
+        {
+            self.event["objectRef"]["name"] = cut(&name).into();
+        }
+    }
+
     pub(crate) fn panicked(&mut self) {
         self.last_stage = Stage::Panic;
     }

@@ -197,3 +197,14 @@ async fn a_policy_annotates_events_but_not_those_of_secrets_nor_in_the_servers_n
     assert!(annotations["validation.policy.admission.k8s.io/validation_failure"].as_str().unwrap().contains("noted"));
     assert!(!events[1].to_string().contains("hush"));
 }
+
+#[tokio::test]
+async fn the_event_of_a_failed_creation_names_what_was_tried() {
+    let region = region();
+    let log = Log::of(&region, "RequestReceived", Overflow::Drop).await;
+    for (name, status) in [("s", 201), ("s", 409), ("No Name", 422)] {
+        region.post("/api/v1/namespaces/default/secrets", &json!({"metadata": {"name": name}})).await.expect(status);
+    }
+    let events = log.events(200).await;
+    assert_eq!(events.iter().map(|event| &event["objectRef"]["name"]).collect::<Vec<_>>(), ["s", "s", "No Name"]);
+}
