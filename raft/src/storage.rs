@@ -74,6 +74,8 @@ impl RaftLogReader<Kind> for Storage {
         Ok(self.log.vote())
     }
 
+    /// Returns the last entry of each term. openraft's documentation of this method says the first, but its default
+    /// implementation and its caller use the last.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> Result<Vec<LogId>, io::Error> {
         Ok(self.log.term_ends(range.start().index..=range.end().index))
     }
