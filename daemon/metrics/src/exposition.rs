@@ -35,12 +35,25 @@ impl Exposition {
 
     /// Adds a histogram, with cumulative buckets as the format requires.
     pub fn histogram(&mut self, metric: &Metric, labels: &[&str], observed: &Observed) {
+        self.histogram_with(metric, labels, observed, shown);
+    }
+
+    /// Like [`Exposition::histogram`], for a metric of Kubernetes. Go writes a bound of a million as `1e+06`, and
+    /// queries match that text.
+    pub fn histogram_as_in_go(&mut self, metric: &Metric, labels: &[&str], observed: &Observed) {
+        self.histogram_with(metric, labels, observed, |bound, units| match bound / units {
+            ..1_000_000 => shown(bound, units),
+            large => format!("{}e+{:02}", shown(large, 10_u64.pow(large.ilog10())), large.ilog10()),
+        });
+    }
+
+    fn histogram_with(&mut self, metric: &Metric, labels: &[&str], observed: &Observed, text: fn(u64, u64) -> String) {
         let family = self.family(metric);
         let units = observed.scale.units_per_shown;
         let mut below = 0;
         for (at, count) in observed.buckets.iter().enumerate() {
             below += count;
-            let bound = observed.scale.bounds.get(at).map_or("+Inf".to_owned(), |bound| shown(*bound, units));
+            let bound = observed.scale.bounds.get(at).map_or("+Inf".to_owned(), |bound| text(*bound, units));
             line(family, metric, "_bucket", labels, Some(&bound), format_args!("{below}"));
         }
         let sum = shown(observed.sum, units);

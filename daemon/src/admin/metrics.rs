@@ -351,6 +351,7 @@ const METRICS: [&Metric; 37] = [
 fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
     vec![
         ("The API", hanse_api_context::metrics::METRICS.to_vec()),
+        ("The API, under kube-apiserver's names", hanse_api_context::metrics::apiserver::METRICS.to_vec()),
         ("Fairness", hanse_api_server::fairness::METRICS.to_vec()),
         ("Mounted clusters", hanse_api_mount::METRICS.to_vec()),
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),

@@ -27,6 +27,14 @@ pub struct ClientCertificate {
     pub(super) verified: Option<VerifiedChain>,
 }
 
+impl ClientCertificate {
+    /// When the chain expires, in seconds since 1970, if one of the operator's authorities has signed it. Tenants choose
+    /// the life of the others.
+    pub fn end_s(&self) -> Option<u64> {
+        self.verified.as_ref().filter(|verified| verified.signer.is_none()).map(|verified| verified.valid_s.end)
+    }
+}
+
 /// The identity and validity of a verified chain.
 #[derive(Debug, Clone)]
 pub(super) struct VerifiedChain {

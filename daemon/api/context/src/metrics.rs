@@ -2,7 +2,9 @@
 //!
 //! A request's labels are a verb, a resource class and a status code, each from a fixed list in this file. User-chosen
 //! names (workspaces, users, groups, resources, objects) never become labels. This bounds the number of series and
-//! keeps tenant data off the metrics page.
+//! keeps tenant data off the metrics page. [`apiserver`] has the same facts under Kubernetes' names.
+
+pub mod apiserver;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -13,6 +15,7 @@ use hanse_metrics::histogram::{Histogram, SIZES};
 use hanse_metrics::metric::Metric;
 use hanse_schema::kinds::by_plural;
 
+use apiserver::ApiserverMetrics;
 use hanse_api_http::request::{Request, RequestKind, ResourcePath, Verb};
 
 /// The values of the `verb` label. The last is for requests that cannot be parsed.
@@ -67,6 +70,15 @@ impl RequestLabels {
     pub fn is_watch(self) -> bool {
         self.verb == 2
     }
+}
+
+/// The place of a status code in [`CODES`].
+fn code_number(code: u16) -> usize {
+    CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1)
+}
+
+fn code_label(number: usize) -> String {
+    if CODES[number] == 0 { "other".to_owned() } else { CODES[number].to_string() }
 }
 
 fn verb_of(verb: Verb) -> usize {
@@ -144,8 +156,8 @@ pub struct Metrics {
     durations: Box<[Histogram]>,
     forwarded_out: Counters,
     watch_ends: Counters,
-    /// Events sent to watchers.
-    pub watch_events: Counter,
+    /// The metrics with kube-apiserver's names.
+    pub apiserver: ApiserverMetrics,
     /// Bytes sent to watchers.
     pub watch_bytes: Counter,
     /// Bytes of request bodies, as clients announce them.
@@ -169,7 +181,7 @@ impl Default for Metrics {
             durations: (0..VERBS.len() * CLASSES.len()).map(|_| Histogram::of_durations()).collect(),
             forwarded_out: Counters::new(FORWARDED_OUT.len()),
             watch_ends: Counters::new(WATCH_ENDS.len()),
-            watch_events: Counter::default(),
+            apiserver: ApiserverMetrics::default(),
             watch_bytes: Counter::default(),
             request_bytes: Counter::default(),
             response_bytes: Histogram::new(SIZES),
@@ -185,7 +197,7 @@ impl Default for Metrics {
 impl Metrics {
     /// Counts a request that got a response.
     pub fn answered(&self, origin: Origin, counted: RequestLabels, code: u16, took: Duration) {
-        let code = CODES.iter().position(|known| *known == code).unwrap_or(CODES.len() - 1);
+        let code = code_number(code);
         let place = counted.verb * CLASSES.len() + counted.class;
         let origin = usize::from(origin == Origin::Daemon);
         self.requests.at((origin * VERBS.len() * CLASSES.len() + place) * CODES.len() + code).count();
@@ -220,7 +232,7 @@ impl Metrics {
         let gauge = |count: usize| count as u64;
         out.sample(&IN_FLIGHT, &[], gauge(requests));
         out.sample(&WATCHES, &[], gauge(watches));
-        out.sample(&WATCH_EVENTS, &[], self.watch_events.value());
+        out.sample(&WATCH_EVENTS, &[], self.apiserver.watch_events());
         out.sample(&WATCH_BYTES, &[], self.watch_bytes.value());
         for (at, end) in WATCH_ENDS.iter().enumerate() {
             out.sample(&WATCHES_ENDED, &[end], self.watch_ends.at(at).value());
@@ -235,12 +247,12 @@ impl Metrics {
         out.sample(&HANDSHAKES_FAILED, &[], self.handshakes_failed.value());
         out.sample(&PANICS, &[], self.panics.value());
         out.sample(&LINES_HELD_BACK, &[], self.lines_held_back.value());
+        self.apiserver.write(out, gauge(requests), self.handshakes_failed.value());
     }
 
     fn write_requests(&self, out: &mut Exposition) {
         for (number, value) in self.requests.used() {
-            let (place, code) = (number / CODES.len(), CODES[number % CODES.len()]);
-            let code = if code == 0 { "other".to_owned() } else { code.to_string() };
+            let (place, code) = (number / CODES.len(), code_label(number % CODES.len()));
             let (place, class) = (place / CLASSES.len(), CLASSES[place % CLASSES.len()]);
             let (origin, verb) = (ORIGINS[place / VERBS.len()], VERBS[place % VERBS.len()]);
             out.sample(&REQUESTS, &[verb, class, &code, origin], value);

@@ -17,7 +17,7 @@
 //! Post ─► permits (cluster, host, total) ─► pool ─► connect (resolve, rules, TCP, TLS) ─► HTTP/1.1 or HTTP/2 ─► Bytes
 //! ```
 //!
-//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `redirect`, `metrics`.
+//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `redirect`, `metrics`, `waits`.
 
 pub mod address;
 mod concurrency_limit;
@@ -28,6 +28,7 @@ mod pool;
 mod redirect;
 mod retry;
 mod trust;
+pub mod waits;
 
 pub mod stream;
 
@@ -399,6 +400,7 @@ impl Egress for HttpsEgress {
 
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {
         Box::pin(async move {
+            let _wait = waits::begin();
             let begun = Instant::now();
             let response = self.post_until(&call, begun + call.timeout()).await;
             self.measures.ended(begun.elapsed(), response.as_ref().err());

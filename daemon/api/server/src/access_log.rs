@@ -16,6 +16,7 @@ use crate::audit::record::Record;
 use crate::route::attribution::Attribution;
 use crate::route::passage::Passage;
 use hanse_api_authn::user::User;
+use hanse_api_context::metrics::apiserver::labels::ApiserverLabels;
 use hanse_api_context::metrics::{Origin, RequestLabels};
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_http::body::Response;
@@ -28,6 +29,8 @@ pub(crate) struct RequestInfo {
     /// Whether the request came on a reserved connection.
     pub(crate) is_reserved: bool,
     pub(crate) counted: RequestLabels,
+    /// `None` if kube-apiserver's metrics leave the request out, or its home counts it.
+    pub(crate) labels: Option<ApiserverLabels>,
     /// The user, once authenticated.
     pub(crate) user: Option<Arc<User>>,
     /// The audit event, if the policy selects the request.
@@ -45,6 +48,7 @@ impl RequestInfo {
         Self {
             is_reserved: false,
             counted: RequestLabels::NONE,
+            labels: None,
             user: None,
             record: None,
             warnings: RefusalWarnings::default(),

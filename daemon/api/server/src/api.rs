@@ -1,6 +1,7 @@
 //! The API server, one for each daemon. It serves requests from clients ([`Api::respond`]) and requests that other
 //! daemons forward here ([`Api::serve_forwarded`]).
 
+mod counting;
 pub mod people;
 mod rounds;
 
@@ -46,6 +47,7 @@ use hanse_api_authz::workspace_issuers::WorkspaceIssuers;
 use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_context::traffic::Traffic;
+use hanse_api_egress::waits;
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::all_headers;
@@ -201,10 +203,10 @@ impl Api {
             let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             self.services.metrics.sized(http_body::Body::size_hint(response.body()).exact());
             let (origin, path) = (Origin::Client, uri.path());
-            self.note(&CompletedRequest { origin, method: &method, path, info: &info, code, took });
-            response
+            self.note_certificate(certificate);
+            self.note(&CompletedRequest { origin, method: &method, path, info: &info, code, took }, response)
         };
-        let mut response = access_log::ID.scope(audit_id.clone(), work).await;
+        let mut response = access_log::ID.scope(audit_id.clone(), waits::scope(work)).await;
         // Keeps the id out of HPACK's table (RFC 7541 §6.2.3), where it would evict headers that do repeat.
         audit_id.set_sensitive(true);
         response.headers_mut().insert(AUDIT_ID, audit_id);
@@ -236,14 +238,6 @@ impl Api {
         memory::charge_body(response::compressed(accept_encoding, response).await)
     }
 
-    /// Counts and logs a completed request.
-    fn note(&self, answered: &CompletedRequest<'_>) {
-        self.services.metrics.answered(answered.origin, answered.info.counted, answered.code, answered.took);
-        if !answered.log(&self.line_limit, self.services.clock.monotonic()) {
-            self.services.metrics.lines_held_back.count();
-        }
-    }
-
     /// Serves a request that a daemon of `from` forwarded here because this group is the home. The request is
     /// authenticated and authorized again. It is forwarded further only if its workspace has moved; at any other wrong
     /// home it gets 503 with `Retry-After`.
@@ -268,10 +262,9 @@ impl Api {
                 .unwrap_or_else(|failure| info.failed(response::failure(&failure, accept, false)));
             let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             let (method, path, info, origin) = (&method, path.as_str(), &info, Origin::Daemon);
-            self.note(&CompletedRequest { origin, method, path, info, code, took });
-            response
+            self.note(&CompletedRequest { origin, method, path, info, code, took }, response)
         };
-        let response = access_log::ID.scope(audit_id, work).await;
+        let response = access_log::ID.scope(audit_id, waits::scope(work)).await;
         let (head, body) = memory::charge_body(response).into_parts();
         ForwardedResponse { status: head.status.as_u16(), headers: all_headers(&head.headers), body }
     }
@@ -346,7 +339,10 @@ impl Api {
         let _slot = if watch || authenticated.request.is_tunneled() {
             None
         } else {
-            Some(ConcurrencyPermit::request(&self.services, reserve)?)
+            Some((
+                ConcurrencyPermit::request(&self.services, reserve)?,
+                (!reads).then(|| self.services.metrics.apiserver.writing()),
+            ))
         };
         let work = AssertUnwindSafe(Box::pin(self.dispatch(authenticated, info))).catch_unwind();
         let ended = tokio::time::timeout(timeout, work).await;
@@ -382,7 +378,8 @@ impl Api {
             record.authorized(&self.services, &permit, &authenticated.user);
             authenticated.annotations.clone_from(&record.annotations);
         }
-        let permit = permit?;
+        let permit = permit.inspect_err(|refusal| info.labels = info.labels.filter(|_| refusal.code() != 403))?;
+        let is_forwarded = matches!(permit.target(), RouteTarget::Elsewhere(_));
         info.attribution = Attribution::of(&authenticated, permit.target());
         if let RouteTarget::Here(located) = permit.target() {
             info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
@@ -398,6 +395,8 @@ impl Api {
         };
         if response.is_err() {
             info.failure_charge = class.and_then(|class| self.fairness.failure_charge(&class));
+        } else if is_forwarded {
+            info.labels = None;
         }
         response
     }

@@ -223,6 +223,7 @@ impl Fairness {
         let is_behind = workspace.queue.available_permits() < flow::WORKSPACE_QUEUED_MAX;
         let _places =
             (place(&user.queue)?, place(&workspace.queue)?, is_behind.then(|| place(&self.queue)).transpose()?);
+        let _wait = hanse_api_egress::waits::begin();
         let began = Instant::now();
         let concurrency = tokio::time::timeout(QUEUE_TIMEOUT, concurrency).await;
         self.waits.observe_duration(began.elapsed());

@@ -46,6 +46,7 @@ use crate::selection::Selection;
 use bound_kinds::BoundKinds;
 use crd::{Change, Crd};
 use hanse_api_context::metrics::WatchEnd;
+use hanse_api_context::metrics::apiserver::labels::ResourceLabel;
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_http::body::{Body, BodyError, Response};
 use hanse_api_http::derived::DerivedCache;
@@ -85,6 +86,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
         shaper: form.shaper,
         format: form.accepted.format,
         view,
+        resource: ResourceLabel::of(call.path),
         services: Arc::clone(call.services),
     };
     let streamed = |body| {
@@ -183,6 +185,7 @@ struct Lines {
     format: Format,
     /// It is stripped, as is the kind of `shaper`.
     view: View,
+    resource: ResourceLabel,
     services: Arc<Services>,
 }
 
@@ -274,6 +277,10 @@ impl Lines {
             self.shaper.set_kind(&self.view.found().kind);
         }
         Ok(self.line_of(event_type, &object?))
+    }
+
+    fn count(&self, line: &[u8]) {
+        self.services.metrics.apiserver.watch_event(self.resource, line.len());
     }
 
     /// A line of JSON, or a frame of protobuf.
@@ -489,7 +496,7 @@ impl Watch {
         let mut joined = BytesMut::new();
         for event in events {
             let Some(line) = self.lines.line(event).await? else { continue };
-            self.lines.services.metrics.watch_events.count();
+            self.lines.count(&line);
             if let Some(first) = only.take() {
                 joined.put::<Bytes>(first);
             }
@@ -506,8 +513,9 @@ impl Watch {
     async fn initial_chunk(&mut self) -> Result<Option<Bytes>, ApiError> {
         let mut chunk = BytesMut::new();
         for (_, object) in self.initial.by_ref() {
-            chunk.put(self.lines.object(EventKind::Added.as_str(), &object).await?);
-            self.lines.services.metrics.watch_events.count();
+            let line = self.lines.object(EventKind::Added.as_str(), &object).await?;
+            self.lines.count(&line);
+            chunk.put(line);
             if chunk.len() >= BODY_CHUNK_BYTES {
                 return Ok(Some(chunk.freeze()));
             }

@@ -18,6 +18,7 @@ use crate::websocket::Handshake;
 use hanse_api_authn::authenticate::Holder;
 use hanse_api_authn::certificate::ClientCertificate;
 use hanse_api_authn::user::User;
+use hanse_api_context::metrics::apiserver::labels::ApiserverLabels;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::received_headers;
@@ -140,6 +141,7 @@ impl Api {
         let (home, authenticator) = (self.services.federation.local(), &self.services.authenticator);
         let Arrival { method, headers, wall_ms, .. } = received.arrival;
         if let Ok(request) = &request {
+            info.labels = ApiserverLabels::of(request, headers);
             let from = if let Sender::Daemon { from, .. } = received.sender { Some(from) } else { None };
             info.passage.enter(home, (method, request), from).await?;
         }

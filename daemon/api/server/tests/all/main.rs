@@ -9,6 +9,7 @@ mod hook;
 mod access;
 mod access_growth;
 mod access_table;
+mod apiserver_metrics;
 mod audit;
 mod away;
 mod budget_reports;
