@@ -138,6 +138,11 @@ groups:
     for: 1m
     labels: {severity: warning}
     annotations: {summary: 'A removed user may still get in. `hanse status` names the file and the mistake.'}
+  - alert: HanseLoginsFail
+    expr: hanse_authenticators_failing > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations: {summary: 'The {{ $labels.kind }} does not answer, so its users may get 401. The log says why.'}
   - alert: HanseAuditBehind
     expr: hanse_audit_queued_bytes > 8e6 or increase(hanse_audit_events_total{outcome="dropped"}[10m]) > 0
     labels: {severity: warning}

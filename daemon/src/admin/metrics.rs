@@ -353,6 +353,7 @@ fn reference() -> Vec<(&'static str, Vec<&'static Metric>)> {
         ("The API", hanse_api_context::metrics::METRICS.to_vec()),
         ("The API, under kube-apiserver's names", hanse_api_context::metrics::apiserver::METRICS.to_vec()),
         ("Fairness", hanse_api_server::fairness::METRICS.to_vec()),
+        ("Authentication", hanse_api_server::api::people::METRICS.to_vec()),
         ("Mounted clusters", hanse_api_mount::METRICS.to_vec()),
         ("Webhooks", hanse_api_egress::metrics::METRICS.to_vec()),
         ("The audit log", hanse_api_server::audit::queue::METRICS.to_vec()),

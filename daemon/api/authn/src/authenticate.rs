@@ -252,6 +252,11 @@ impl Authenticator {
         all
     }
 
+    /// Whether the last review by the token webhook got no usable answer.
+    pub fn is_webhook_failing(&self) -> bool {
+        self.webhook.load().as_ref().is_some_and(|webhook| webhook.is_failing())
+    }
+
     /// The keys of the file's issuers.
     pub fn key_sets(&self) -> Vec<Arc<KeySet>> {
         self.configuration.load().iter().flat_map(|file| file.jwt.key_sets()).collect()

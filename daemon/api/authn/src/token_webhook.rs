@@ -46,6 +46,10 @@ impl TokenWebhook {
         }
     }
 
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing.load(Ordering::Relaxed)
+    }
+
     /// Returns the token's user, and the audiences among `desired` for which the token is valid. A response without
     /// audiences means `own`, those of the API.
     pub(super) async fn user(

@@ -530,6 +530,7 @@ impl Api {
             audit.write_metrics(&mut out);
         }
         self.fairness.write_metrics(&mut out);
+        self.write_failing(&mut out);
         hanse_api_mount::write_metrics(&mut out, &self.services.tunnels, &self.services.concurrency);
         if let Some(writer) = self.daemon_metrics.get() {
             writer(&mut out);

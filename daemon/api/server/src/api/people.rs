@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_metrics::exposition::Exposition;
+use hanse_metrics::metric::Metric;
 use hanse_store::published::{ISSUERS, PEOPLE};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -17,6 +19,14 @@ use hanse_api_publication::{copy, excerpt};
 
 /// The interval for looking for keys that are due, while there are issuers.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+const FAILING: Metric = Metric::gauge(
+    "hanse_authenticators_failing",
+    &["kind"],
+    "The operator's OIDC issuers whose keys could not be fetched at the last try; 1 if the last review by the token webhook failed",
+);
+/// The metrics of authentication, for the reference page.
+pub const METRICS: [&Metric; 1] = [&FAILING];
 
 /// A command of `hanse user` or `hanse issuer`.
 #[derive(Debug)]
@@ -90,6 +100,11 @@ impl Api {
     #[must_use]
     pub fn issuer_errors(&self) -> BTreeMap<String, String> {
         self.key_sets().iter().filter_map(|keys| keys.failure()).collect()
+    }
+
+    pub(super) fn write_failing(&self, out: &mut Exposition) {
+        out.sample(&FAILING, &["issuer"], self.issuer_errors().len() as u64);
+        out.sample(&FAILING, &["token-webhook"], self.services.authenticator.is_webhook_failing().into());
     }
 
     fn key_sets(&self) -> Vec<Arc<KeySet>> {

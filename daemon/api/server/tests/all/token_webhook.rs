@@ -53,6 +53,8 @@ async fn the_webhook_names_users_and_its_answers_are_cached() {
             "{token} {later_ms}"
         );
     }
+    let is_failing = || region.api.metrics().contains("hanse_authenticators_failing{kind=\"token-webhook\"} 1");
+    assert!(is_failing());
     let review = async |token: &str, audiences: &[&str]| {
         let review = json!({"spec": {"token": token, "audiences": audiences}});
         region.post("/apis/authentication.k8s.io/v1/tokenreviews", &review).await.expect(201)["status"].take()
@@ -62,6 +64,7 @@ async fn the_webhook_names_users_and_its_answers_are_cached() {
     assert_eq!(review("good", &[]).await, json!({"authenticated": true, "user": user, "audiences": [ISSUER]}));
     assert_eq!(review("for-vault", &["x", "vault"]).await["audiences"], json!(["vault"]));
     assert_ne!(review("good", &["vault"]).await["authenticated"], true);
+    assert!(!is_failing());
 }
 
 #[tokio::test]
