@@ -51,6 +51,7 @@ mod sites;
 mod takeover;
 mod tour;
 mod up;
+mod upstream;
 mod usage;
 mod user_commands;
 mod watch;

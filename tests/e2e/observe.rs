@@ -8,6 +8,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use hanse_tests::binary::{binary, project};
 use hanse_tests::client::{Access, Client};
 use hanse_tests::federation::Federation;
@@ -86,6 +88,29 @@ fn what_a_daemon_counts_is_described_and_bounded() -> Result<()> {
         ensure!(!log.contains("Bearer") && !log.contains(&token(&federation)?), "{name} logs a token");
     }
     federation.stop()
+}
+
+/// The webhook's port takes connections, and never answers.
+#[test]
+fn the_wait_for_a_tenants_webhook_is_outside_the_latency_objective() -> Result<()> {
+    let (federation, silent) = (Federation::up("eu", 1)?, std::net::TcpListener::bind("127.0.0.1:0")?);
+    runtime()?.block_on(async {
+        let eu = federation.client("eu-1")?;
+        let webhook = serde_json::json!({
+            "name": "a.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"], "failurePolicy": "Ignore", "timeoutSeconds": 2,
+            "clientConfig": {"url": format!("https://{}", silent.local_addr()?), "caBundle": STANDARD.encode(fs::read(federation.path().join("pki/api-ca.crt"))?)},
+            "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["configmaps"]}],
+        });
+        let path = "/clusters/root/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
+        eu.post(path, &serde_json::json!({"metadata": {"name": "a"}, "webhooks": [webhook]})).await?.ok()?;
+        eu.post(CONFIGMAPS, &configmap("a", "x")).await?.ok()?;
+        let text = String::from_utf8(eu.get("/metrics").await?.body.to_vec())?;
+        let rest = r#"group="",resource="configmaps",scope="resource",subresource="",verb="POST",version="v1"}"#;
+        let whole = value(&text, &format!(r#"apiserver_request_duration_seconds_sum{{component="apiserver",dry_run="",{rest}"#));
+        let objective = value(&text, &format!(r#"apiserver_request_sli_duration_seconds_sum{{component="apiserver",{rest}"#));
+        ensure!(objective > 0.0 && whole - objective >= 1.9, "{whole} s, of which {objective} s count");
+        Ok(())
+    })
 }
 
 fn token(federation: &Federation) -> Result<String> {
