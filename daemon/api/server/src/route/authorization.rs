@@ -149,21 +149,31 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     } else if desired.is_some() {
         Box::pin(impersonate(services, authenticated, &located.cluster, desired)).await?;
     }
-    let AuthenticatedRequest { request, user, .. } = &*authenticated;
-    if request.is_for_schemas {
-        let action = Action::new("get", export::GROUP, "apibindings", "");
-        services.policies.decide(&located.cluster, user, |rights| rights.expect(&action)).await?;
-    } else if matches!(request.kind, RequestKind::Move(_)) {
-        Box::pin(handover::request::authorize(services, &located.cluster, request, user)).await?;
-    } else if !user.is_administrator() && !is_question {
-        let action = Action::of(request);
-        if let Err(refusal) = services.policies.decide(&located.cluster, user, |rights| rights.expect(&action)).await
-            && !Box::pin(orphan::is_by_owner(services, &located.cluster, request, user)).await
-        {
-            return Err(refusal);
-        }
+    if !is_question {
+        in_cluster(services, authenticated, &located.cluster).await?;
     }
     Ok(Permit::to(RouteTarget::Here(located)))
+}
+
+/// Checks the request against the policy of its logical cluster.
+async fn in_cluster(
+    services: &Services,
+    authenticated: &AuthenticatedRequest<'_>,
+    cluster: &ClusterId,
+) -> Result<(), ApiError> {
+    let AuthenticatedRequest { request, user, .. } = authenticated;
+    if matches!(request.kind, RequestKind::Move(_)) {
+        return Box::pin(handover::request::authorize(services, cluster, request, user)).await;
+    }
+    if user.is_administrator() {
+        return Ok(());
+    }
+    let action =
+        if request.is_for_schemas { Action::new("get", export::GROUP, "apibindings", "") } else { Action::of(request) };
+    match services.policies.decide(cluster, user, |rights| rights.expect(&action)).await {
+        Err(_) if Box::pin(orphan::is_by_owner(services, cluster, request, user)).await => Ok(()),
+        decided => decided,
+    }
 }
 
 /// Allows a request without credentials for the OpenID pages, if a binding grants it. The local policy decides, however
