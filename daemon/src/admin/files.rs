@@ -61,7 +61,7 @@ impl Files {
         input: &mut (impl AsyncRead + Unpin),
         output: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<Value> {
-        let Ok(_bringing) = self.bringing.try_lock() else {
+        let Ok(bringing) = self.bringing.try_lock() else {
             return line(output, json!({"error": "another workspace is being restored here: wait until it is done"}))
                 .await;
         };
@@ -79,6 +79,8 @@ impl Files {
         };
         // A file that cannot be removed now is removed before the next upload.
         fs::remove_file(&path).unwrap_or_default();
+        // The client may begin its next upload as soon as it has the response.
+        drop(bringing);
         line(output, response.unwrap_or_else(|why| json!({ "error": why }))).await
     }
 
