@@ -302,6 +302,8 @@ impl Node {
         );
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.export_reconciler()));
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.cache_reconciler()));
         work.spawn_boxed(Arc::clone(&self.api).record_providers(runner.stop.clone()));
         let api = Arc::clone(&self.api);
         work.spawn_boxed(runner.clone().run(move || api.mount_reconciler()));

@@ -240,6 +240,12 @@ fn the_page_about_moves_works_line_by_line() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs kubectl"]
+fn the_page_about_cached_resources_works_line_by_line() -> Result<()> {
+    walk_three_regions("docs/use/cached.md", &[])
+}
+
+#[test]
 #[ignore = "needs kubectl and the files of tests/fetch-data"]
 fn the_tour_of_an_offered_api_works_line_by_line() -> Result<()> {
     let crds = needs::data("crds/cert-manager")?.display().to_string();

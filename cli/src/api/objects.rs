@@ -4,13 +4,13 @@ use hanse_schema::value::{items, text};
 use serde_json::Value;
 
 use crate::client::ClientError;
-use crate::kube::{Kube, escaped, pages, unless};
+use crate::kube::{Kube, escaped, pages};
 
 /// So many objects of the largest size still fit into one response.
 const PAGE_OBJECTS: usize = 250;
 
 /// Calls `visit` with the metadata of each object. `base` is the path of one logical cluster at `server`, or of all
-/// consumers. `bound` is an item of `status.boundResources`.
+/// consumers. `bound` is an item of `status.boundResources`. Skips a cached resource, whose objects are the provider's.
 pub(super) fn each(
     kube: &Kube,
     (server, base): (&str, &str),
@@ -30,10 +30,15 @@ pub(super) fn each(
     let (stored, others): (Vec<_>, Vec<_>) =
         versions.iter().partition(|version| items(&bound["storageVersions"]).iter().any(|own| own == *version));
     for version in stored.into_iter().chain(others) {
+        let page = kube.get_at(server, &format!("{root}/{version}"))?;
+        let Some(served) = items(&page["resources"]).iter().find(|own| own["name"] == bound["resource"]) else {
+            continue;
+        };
+        if !items(&served["verbs"]).iter().any(|verb| verb == "delete") {
+            return Ok(());
+        }
         let collection = format!("{root}/{version}/{plural}?limit={PAGE_OBJECTS}");
-        let mut pages = pages(collection, |path| kube.get_at(server, path));
-        let Some(first) = unless("NotFound", pages.next().transpose())? else { continue };
-        for page in first.map(Ok).into_iter().chain(pages) {
+        for page in pages(collection, |path| kube.get_at(server, path)) {
             items(&page?["items"]).iter().for_each(|object| visit(&object["metadata"]));
         }
         return Ok(());

@@ -69,8 +69,12 @@ impl Publish {
         for definition in &manifests.definitions {
             let conversion = manifests.conversion_of(definition);
             let schema = schema_of(definition, conversion);
-            let resource = json!({"name": schema["spec"]["names"]["plural"], "group": schema["spec"]["group"], "schema": schema["metadata"]["name"]});
+            let mut resource = json!({"name": schema["spec"]["names"]["plural"], "group": schema["spec"]["group"], "schema": schema["metadata"]["name"]});
             let old = items(&before).iter().find(|old| resource_name(old) == resource_name(&resource));
+            // A cached resource stays one.
+            if let Some(storage) = old.and_then(|old| old.get("storage")) {
+                resource["storage"] = storage.clone();
+            }
             // All are checked before the first is written.
             lines.extend(checked(kube, &schemas, &schema, &resource_name(&resource), old)?);
             new.extend(

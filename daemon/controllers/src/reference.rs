@@ -187,6 +187,8 @@ impl Crds {
                 export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
             of_group.find_map(|(storage, _)| {
                 let key = Key::new(BOUND_CRDS, &place, &storage, &export::bound_export(&binding)).ok()?;
+                // A cached owner is not stored here, so its absence tells nothing.
+                state.get(&key).filter(|crd| crd.label(export::CACHED).is_none())?;
                 Some((storage, self.of(state, &key, version, kind)?.1))
             })
         })

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId, RegionName};
+use hanse_schema::export::{BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_store::home::Home;
 use hanse_store::key::Key;
 use hanse_store::memory::MemoryHome;
@@ -62,6 +63,22 @@ impl Group {
 
     pub(crate) fn put(&self, key: &Key, value: &Value) {
         self.apply(vec![Operation::Put(key.clone(), draft(value))]);
+    }
+
+    /// Binds `things.example.com` in `root`, by a bound CRD with these labels. Returns the key of the binding.
+    pub(crate) fn bind_things(&self, labels: &Value) -> Key {
+        let names = json!({"plural": "things", "kind": "Thing"});
+        let spec = json!({"group": "example.com", "scope": "Cluster", "names": names, "versions": [{"name": "v1", "served": true}]});
+        let crd = json!({"metadata": {"labels": labels}, "spec": spec, "status": {"acceptedNames": names}});
+        self.put(&key(BOUND_CRDS, BOUND_CLUSTER, "things.example.com:hash:root", "root:things"), &crd);
+        let bound = json!({"group": "example.com", "resource": "things", "schema": {"identityHash": "hash"}});
+        let status = json!({"apiExportClusterName": "root", "boundResources": [bound]});
+        let binding = key(BINDINGS, "root", "", "things");
+        self.put(
+            &binding,
+            &json!({"metadata": {}, "spec": {"reference": {"export": {"name": "things"}}}, "status": status}),
+        );
+        binding
     }
 
     pub(crate) fn create_workspace(&self, id: &str, parent: &str, content: &Value) {

@@ -40,10 +40,12 @@ pub enum ReconcilerName {
     Reports,
     /// The removals of users and issuers.
     Removals,
+    /// ClusterCachedResources.
+    Caches,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Controllers,
         Self::Exports,
         Self::Mounts,
@@ -54,6 +56,7 @@ impl ReconcilerName {
         Self::Migrations,
         Self::Reports,
         Self::Removals,
+        Self::Caches,
     ];
 
     pub(crate) fn as_str(self) -> &'static str {
@@ -68,6 +71,7 @@ impl ReconcilerName {
             Self::Migrations => "migrations",
             Self::Reports => "reports",
             Self::Removals => "removals",
+            Self::Caches => "caches",
         }
     }
 }

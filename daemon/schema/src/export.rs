@@ -16,6 +16,12 @@ use crate::value::{items, text};
 
 /// The API group of exports and bindings.
 pub const GROUP: &str = "apis.kcp.io";
+/// The API group of cached resources.
+pub const CACHE_GROUP: &str = "cache.kcp.io";
+/// The group-resource under which ClusterCachedResources are stored.
+pub const CACHED_RESOURCES: &str = "clustercachedresources.cache.kcp.io";
+/// A label and a field in the spec of a bound CRD whose objects come from a cached resource.
+pub const CACHED: &str = "cached";
 /// The group-resource under which APIBindings are stored.
 pub const BINDINGS: &str = "apibindings.apis.kcp.io";
 /// The resource under which a group stores the CRDs that it serves for exports. No URL names this resource.

@@ -188,6 +188,18 @@ impl Kind {
         self.custom()?.bound_as.as_deref()
     }
 
+    /// The kind with only the verbs that read, and without subresources.
+    #[must_use]
+    pub fn read_only(&self) -> Self {
+        Self { verbs: READ_VERBS, subresources: Vec::new(), ..self.clone() }
+    }
+
+    /// Whether this is an exported kind whose objects come from a cached resource, and are not the consumer's own.
+    #[must_use]
+    pub fn is_cached(&self) -> bool {
+        self.verbs == READ_VERBS && self.bound_as().is_some()
+    }
+
     /// Whether this is a review kind, whose objects are evaluated immediately and never stored.
     #[must_use]
     pub fn is_review(&self) -> bool {
@@ -230,6 +242,8 @@ impl Kind {
         self.custom().map(|custom| &*custom.schema)
     }
 }
+
+const READ_VERBS: &[Verb] = &[Verb::Get, Verb::List, Verb::Watch];
 
 fn qualified(name: &str, group: &str) -> String {
     if group.is_empty() { name.to_owned() } else { format!("{name}.{group}") }

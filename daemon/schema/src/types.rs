@@ -8,6 +8,7 @@ pub mod apis_v1alpha1;
 pub mod authentication;
 pub mod authorization;
 pub mod autoscaling;
+pub mod cache;
 pub mod certificates;
 pub mod coordination;
 pub mod core;

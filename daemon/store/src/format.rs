@@ -42,6 +42,8 @@ pub const WITH_COMPACT_DOCUMENTS: u8 = 7;
 pub const WITH_BINDING_WARNINGS: u8 = 7;
 /// The first format in which every daemon publishes the users and issuers of `root`.
 pub const WITH_PEOPLE: u8 = 7;
+/// The first format in which every daemon publishes and serves cached resources.
+pub const WITH_CACHES: u8 = 7;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

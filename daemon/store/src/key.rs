@@ -228,6 +228,12 @@ impl Scope {
         Self { resource: resource.to_owned(), cluster: None, namespace: None }
     }
 
+    /// The key of an object in the scope; `None` without a logical cluster, or if the parts form no key.
+    #[must_use]
+    pub fn key(&self, name: &str) -> Option<Key> {
+        Key::new(&self.resource, self.cluster.as_ref()?, self.namespace.as_deref().unwrap_or_default(), name).ok()
+    }
+
     /// The prefix of all keys of the scope. A namespace across all logical clusters has no prefix of its own: that
     /// scope gets the resource's prefix, and [`Scope::contains`] must filter the keys.
     #[must_use]

@@ -25,11 +25,19 @@ pub const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 pub const USERS: &str = "federationusers.authentication.hanse.dev";
 /// The storage name of FederationIssuers.
 pub const ISSUERS: &str = "federationissuers.authentication.hanse.dev";
+/// The storage name of ClusterCachedResourceEndpointSlices.
+pub const CACHE_SLICES: &str = "clustercachedresourceendpointslices.cache.kcp.io";
+/// The resource of the objects that cached resources publish. Each cache has a namespace. No URL names this resource.
+pub const CACHE_ENTRIES: &str = "cached/entries";
+/// The resource of the headers of complete caches. It sorts after [`CACHE_ENTRIES`], so a list sends the entries first.
+pub const CACHE_HEADERS: &str = "cached/headers";
 
 /// The resources that only `root` publishes. They are no tenant's, and have limits of their own.
 pub const PEOPLE: [&str; 2] = [ISSUERS, USERS];
 /// The resources that every logical cluster publishes.
-pub const OF_ALL: [&str; 9] = [
+pub const OF_ALL: [&str; 11] = [
+    CACHE_ENTRIES,
+    CACHE_HEADERS,
     EXPORTS,
     CONVERSIONS,
     SCHEMAS,
@@ -41,7 +49,8 @@ pub const OF_ALL: [&str; 9] = [
     WORKSPACE_TYPES,
 ];
 /// The resources that only logical clusters with an export publish.
-pub const OF_PROVIDERS: [&str; 7] = [
+pub const OF_PROVIDERS: [&str; 8] = [
+    CACHE_SLICES,
     "mutatingadmissionpolicies.admissionregistration.k8s.io",
     "mutatingadmissionpolicybindings.admissionregistration.k8s.io",
     "mutatingwebhookconfigurations.admissionregistration.k8s.io",

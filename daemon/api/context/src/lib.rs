@@ -90,6 +90,9 @@ impl Context<'_> {
     /// The key of an object of the request's kind, logical cluster and namespace.
     pub fn key(&self, name: &str) -> Result<Key, ApiError> {
         let missing = || ApiError::NotFound(self.subject(name));
+        if let Some(cache) = &self.view.cache {
+            return cache.key(name).ok_or_else(missing);
+        }
         let cluster = self.cluster.ok_or_else(missing)?;
         let namespace = self.path.namespace.as_deref().unwrap_or_default();
         Key::new(&self.storage(), cluster, namespace, name).ok().ok_or_else(missing)
@@ -107,6 +110,9 @@ impl Context<'_> {
 
     /// The range that a list or watch covers.
     pub fn scope(&self) -> Scope {
+        if let Some(cache) = &self.view.cache {
+            return Scope::clone(cache);
+        }
         Scope { resource: self.storage(), cluster: self.cluster.cloned(), namespace: self.path.namespace.clone() }
     }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_schema::crd::status::names_in;
-use hanse_schema::export::{BINDINGS, bound_export, bound_resources, condition, shown_name};
+use hanse_schema::export::{BINDINGS, CACHED, bound_export, bound_resources, condition, shown_name};
 use hanse_schema::metadata;
 use hanse_schema::value::text;
 use hanse_store::format::WITH_BINDING_WARNINGS;
@@ -96,9 +96,10 @@ fn desired(binding: &Value, offer: Option<&Offer>) -> Option<BTreeSet<String>> {
     Some(offer.resources().map(|resource| resource.key.namespace().to_owned()).collect())
 }
 
-/// The uid of the schema that an export has for a storage name.
+/// The uid of the schema that an export has for a storage name. A cached resource has none here, because it cannot take
+/// objects over.
 fn schema_of<'s>(state: &'s State, storage: &str, export: &str) -> Option<&'s str> {
-    state.get(&crd_key(storage, export)?)?.label(SCHEMA_UID)
+    state.get(&crd_key(storage, export)?).filter(|crd| crd.label(CACHED).is_none())?.label(SCHEMA_UID)
 }
 
 /// Writes the status of each binding. They must include their [`related`] ones, and `status.apiExportClusterName` must
@@ -206,7 +207,7 @@ impl<'a> Party<'a> {
             if !self.bound.contains_key(storage)
                 && let Err(why) = names.take(changes, &resource, metadata::name(self.object))
             {
-                let outlook = names.outlook(storage, crd.label(SCHEMA_UID).unwrap_or_default());
+                let outlook = names.outlook(storage, schema_of(state, storage, &self.export).unwrap_or_default());
                 problems.push(("NamingConflicts", format!("unable to bind {}: {why}{outlook}", shown_name(storage))));
                 continue;
             }

@@ -15,7 +15,6 @@ use super::offer::Offer;
 use hanse_api_context::Context;
 use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::catalogue::read_only;
 use hanse_api_kinds::stored_object::{annotate_cluster, parsed};
 use hanse_api_publication::excerpt::SCHEMAS;
 
@@ -28,7 +27,7 @@ const STORED_AS: &str = "boundschemas";
 pub fn kind() -> Option<&'static Arc<Kind>> {
     static KIND: LazyLock<Option<Arc<Kind>>> = LazyLock::new(|| {
         let kind = by_storage(GROUP, PLURAL)?;
-        Some(Arc::new(Kind { storage: (GROUP.into(), STORED_AS.into()), ..read_only(kind) }))
+        Some(Arc::new(Kind { storage: (GROUP.into(), STORED_AS.into()), ..kind.read_only() }))
     });
     KIND.as_ref()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::crd::compile::Crd;
-use hanse_schema::export::{BINDINGS, change, provider_of};
+use hanse_schema::export::{BINDINGS, CACHED, change, provider_of};
 use hanse_schema::kind::Kind;
 use hanse_schema::value::{items, text};
 use hanse_store::state::State;
@@ -44,7 +44,8 @@ pub(super) async fn here(
     spec: &Value,
     after: Revision,
 ) -> Vec<String> {
-    find(services, state, (export, spec), after, change::breaks).await
+    let hides = |_: &[Arc<Kind>], _: &Value| Some("a cached resource would hide it".to_owned());
+    find(services, state, (export, spec), after, if spec[CACHED] == true { hides } else { change::breaks }).await
 }
 
 async fn misfits(services: &Services, state: &State, export: &str, spec: &Value) -> Misfits {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_api_kinds::permission_claim::PermissionClaim;
-use hanse_schema::export::{BINDINGS, set_asked_places, shown_name};
+use hanse_schema::export::{BINDINGS, CACHED, set_asked_places, shown_name};
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{Draft, Object, take_over};
@@ -46,9 +46,12 @@ pub(super) fn problem<'a>(
         let why = match claim.storage() {
             None if claim.export.is_object() => "the export that it names is not there",
             None => "it is no built-in resource that can be claimed; give identityHash or export",
-            Some(start) if start.ends_with(':') && crd_by_identity(state, &start).is_none() => {
-                "no export with this identity offers it"
-            }
+            Some(start) if start.ends_with(':') => match crd_by_identity(state, &start).and_then(|key| state.get(&key))
+            {
+                None => "no export with this identity offers it",
+                Some(crd) if crd.label(CACHED).is_some() => "it is a cached resource; bind its export to read it",
+                Some(_) => return None,
+            },
             Some(_) => return None,
         };
         Some(format!("the claim on {} matches nothing: {why}", claim.name()))

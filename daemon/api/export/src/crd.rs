@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::crd::compile::Crd;
-use hanse_schema::export;
+use hanse_schema::export::{self, CACHED};
 use hanse_schema::kinds::by_storage;
 use hanse_schema::value::{items, text};
 use hanse_store::home::HomeError;
@@ -19,7 +19,6 @@ use serde_json::{Value, json};
 
 use super::breakage;
 use super::changes::{Changes, Problem};
-use super::offer::names_schema;
 use super::offer::{Offer, Resource};
 use super::shortage::{self, Shortage};
 use hanse_api_authn::user::User;
@@ -171,7 +170,8 @@ pub(super) fn desired(state: &State, offer: &Offer, resource: &Resource<'_>) -> 
     let label = |key| held.and_then(|held| held.label(key));
     // Stored objects still need the rules of a deleted APIConversion.
     let has_rules = || held.zip(conversion).is_none_or(|(held, conversion)| has_rules_of(held, conversion));
-    if label(SCHEMA_UID) == Some(&uid) && label(BROUGHT).is_none() && has_rules() {
+    let has_storage = label(CACHED).is_some() == resource.cache.is_some();
+    if label(SCHEMA_UID) == Some(&uid) && has_storage && label(BROUGHT).is_none() && has_rules() {
         return None;
     }
     let conversion = conversion.and_then(|object| parsed(&object.bytes()).ok()).unwrap_or_default();
@@ -188,7 +188,11 @@ pub(super) fn desired(state: &State, offer: &Offer, resource: &Resource<'_>) -> 
 /// A bound CRD, as it is stored.
 pub(super) fn established(labels: &Value, spec: &Value) -> Value {
     let status = json!({"acceptedNames": spec["names"], "conditions": [{"type": "Established", "status": "True"}]});
-    json!({"metadata": {"labels": labels}, "spec": spec, "status": status})
+    let mut crd = json!({"metadata": {"labels": labels}, "spec": spec, "status": status});
+    if spec[CACHED] == true {
+        set_label(&mut crd, CACHED, "true");
+    }
+    crd
 }
 
 /// The hash of the rules in the spec of an APIConversion or of a bound CRD.
@@ -208,6 +212,7 @@ pub(super) fn is_behind(state: &State, offer: &Offer, resource: &Resource<'_>) -
     let get = |kind| state.get(&offer.origin.key(kind, resource.schema)?);
     let Some(schema) = get(SCHEMAS) else { return held.label(SCHEMA_NAME) != Some(resource.schema) };
     held.label(SCHEMA_NAME) != Some(resource.schema)
+        || held.label(CACHED).is_some() != resource.cache.is_some()
         || schema.revision() > held.revision() && schema.uid().as_deref() != held.label(SCHEMA_UID)
         || get(CONVERSIONS).is_some_and(|own| !has_rules_of(held, own))
 }
@@ -225,7 +230,7 @@ pub(super) fn problem(state: &State, offer: &Offer, old: &Value) -> Option<Probl
             && let Some(why) = shortage::message(state, &offer.id())
         {
             Some((shortage::REASON, format!("this region cannot serve {schema}: {why}")))
-        } else if is_behind(state, offer, &resource) && names_schema(old, schema) {
+        } else if is_behind(state, offer, &resource) && resource.is_in(old) {
             Some(("SchemaHeldBack", format!("{schema} or its APIConversion would break stored objects of this region")))
         } else {
             None
@@ -239,8 +244,12 @@ pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Valu
     let mut spec = export::crd(schema).ok()?["spec"].take();
     if (text(&spec["group"]), text(&spec["names"]["plural"])) != (resource.group, resource.plural)
         || by_storage(resource.group, resource.plural).is_some()
+        || resource.cache.is_some() && spec["scope"] != "Cluster"
     {
         return None;
+    }
+    if resource.cache.is_some() {
+        spec[CACHED] = true.into();
     }
     spec["boundAs"] = resource.key.namespace().into();
     spec["nameValidation"] = schema["spec"]["nameValidation"].clone();

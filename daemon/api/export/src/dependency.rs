@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_base::id::ClusterId;
 use hanse_store::key::Key;
 
-/// Something whose change may change the status of a binding, an export, a slice or a PartitionSet.
+/// Something whose change may change the status of an object of the export kinds.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Dependency {
     /// One object, present or not.
@@ -16,6 +16,10 @@ pub(super) enum Dependency {
     ExportNamed(String),
     /// Whether a bound CRD exists whose storage name starts with `<plural>.<group>:<identity>:`.
     Identity(String),
+    /// The header of the cache with this name, here or in a copy.
+    Cache(ClusterId, String),
+    /// Any object of a resource.
+    Resource(ClusterId, String),
     /// The deletion of an object of a resource.
     Deletion(ClusterId, String),
     /// Any object of a logical cluster.
@@ -47,6 +51,11 @@ impl Dependencies {
         if !dependencies.is_empty() {
             self.of_object.insert(key.clone(), dependencies);
         }
+    }
+
+    /// The objects that have a dependency.
+    pub(super) fn on(&self, dependency: &Dependency) -> impl Iterator<Item = &Key> + use<'_> {
+        self.dependents.get(dependency).into_iter().flatten()
     }
 
     /// Removes and returns the objects that have a dependency. The caller must compute their status again.

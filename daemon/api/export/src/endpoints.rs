@@ -64,25 +64,29 @@ pub(super) fn compute_slice_status(changes: &mut Changes<'_>, slice: &mut Value)
 }
 
 fn write_slice(changes: &mut Changes<'_>, slice: &mut Value, export: Option<(&str, &str)>) {
+    let missing = export.is_none().then(|| ("APIExportNotFound", "the export is not there".to_owned()));
+    changes.set_condition(slice, "APIExportValid", missing.as_ref());
+    if let Some((cluster, name)) = export {
+        set_label(slice, EXPORT_LABEL, &hashed(&format!("{cluster}:{name}")));
+    }
+    let path = export.map(|(cluster, name)| format!("{EXPORT_SERVICE}{cluster}/{name}"));
+    write_endpoints(changes, slice, path.as_deref());
+}
+
+/// Lists the URL with this path for each region of the slice's partition.
+pub(super) fn write_endpoints(changes: &mut Changes<'_>, slice: &mut Value, path: Option<&str>) {
     let selector = match slice["spec"].get("partition").map(text).unwrap_or_default() {
         "" => Some(Selector::default()),
         name => changes
             .get(PARTITIONS, "", name)
             .and_then(|partition| Selector::from_object(&partition["spec"]["selector"], "").ok()),
     };
-    let missing =
-        |is_missing: bool, reason, what: &str| is_missing.then(|| (reason, format!("the {what} is not there")));
-    changes.set_condition(slice, "APIExportValid", missing(export.is_none(), "APIExportNotFound", "export").as_ref());
-    changes.set_condition(
-        slice,
-        "PartitionValid",
-        missing(selector.is_none(), "PartitionInvalidReference", "partition").as_ref(),
-    );
+    let missing = selector.is_none().then(|| ("PartitionInvalidReference", "the partition is not there".to_owned()));
+    changes.set_condition(slice, "PartitionValid", missing.as_ref());
     let mut urls = BTreeSet::new();
-    if let Some(((cluster, name), selector)) = export.zip(selector.as_ref()) {
-        set_label(slice, EXPORT_LABEL, &hashed(&format!("{cluster}:{name}")));
+    if let Some((path, selector)) = path.zip(selector.as_ref()) {
         let chosen = regions(changes.state).into_iter().filter(|(labels, _)| selector.matches(labels.as_object()));
-        urls.extend(chosen.map(|(_, url)| format!("{url}{EXPORT_SERVICE}{cluster}/{name}")));
+        urls.extend(chosen.map(|(_, url)| format!("{url}{path}")));
     }
     slice["status"]["endpoints"] = listed(urls.into_iter().map(|url| json!({"url": url})).collect());
     slice["status"]["shardSelector"] =

@@ -13,7 +13,7 @@ use super::changes::Changes;
 use super::dependency::Dependency;
 use super::endpoints::SLICES;
 use super::offer::Offer;
-use super::{claims, crd, endpoints};
+use super::{cache, claims, crd, endpoints};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::permission_claim::identity_hash;
 use hanse_api_publication::excerpt::EXPORTS;
@@ -23,34 +23,11 @@ const NAMESPACE: &str = "kcp-system";
 
 /// Fills in the server-computed fields of `export`. `old` is the stored export, or null for a new one.
 pub(super) fn compute_status(changes: &mut Changes<'_>, export: &mut Value, old: &Value) -> Result<(), ApiError> {
-    if export["spec"]["identity"].get("secretRef").is_none() {
-        export["spec"]["identity"] = old["spec"]["identity"].clone();
-    }
-    let is_given = export["spec"]["identity"].get("secretRef").is_some();
-    if !is_given {
-        export["spec"]["identity"] = json!({"secretRef": {"name": metadata::name(export), "namespace": NAMESPACE}});
-    }
-    let [namespace, name] =
-        ["namespace", "name"].map(|part| text(&export["spec"]["identity"]["secretRef"][part]).to_owned());
+    verify(changes, EXPORTS, export, old)?;
     let own_name = metadata::name(export).to_owned();
     let own = (EXPORTS, own_name.as_str());
     changes.depends(own, Dependency::Export(format!("{}:{own_name}", changes.cluster)));
-    changes.depends_on(own, ("secrets", &namespace, &name));
     changes.depends_on(own, (SLICES, "", &own_name));
-    let secret = match changes.get("secrets", &namespace, &name) {
-        None if !is_given => make_secret(changes, &name)?,
-        stored => stored.unwrap_or_default(),
-    };
-    let key = STANDARD.decode(text(&secret["data"]["key"])).ok().filter(|key| !key.is_empty());
-    let why = match (key.map(|key| identity_hash(&key)), text(&old["status"]["identityHash"])) {
-        (None, _) => Some(format!("the Secret {namespace}/{name} is missing, or has no entry key")),
-        (Some(hash), own) if own.is_empty() || own == hash => {
-            export["status"]["identityHash"] = hash.into();
-            None
-        }
-        (Some(_), _) => Some(format!("the Secret {namespace}/{name} has another key than the export began with")),
-    };
-    changes.set_condition(export, "IdentityValid", why.map(|why| ("IdentityVerificationFailed", why)).as_ref());
     for claim in export["spec"].get_mut("permissionClaims").and_then(Value::as_array_mut).into_iter().flatten() {
         if is_repointed(&PermissionClaim::of(claim), old) {
             claim["identityHash"] = Value::Null;
@@ -67,10 +44,46 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, export: &mut Value, old:
     }
     let problem = claims::problem(changes, own, PermissionClaim::all(export), Vec::new());
     changes.set_condition(export, "PermissionClaimsValid", problem.as_ref());
-    let problem = crd::problem(changes.state, &Offer::of(changes.state, changes.cluster, export.clone()), old);
+    let offer = Offer::of(changes.state, changes.cluster, export.clone());
+    cache::status::of_export(changes, &offer, export);
+    let problem = crd::problem(changes.state, &offer, old);
     changes.set_condition(export, "SchemasValid", problem.as_ref());
     changes.set_path(export);
     endpoints::default_slice(changes, export)
+}
+
+/// Sets the identity of an export or a cached resource, with its condition. Creates the Secret if none is named.
+pub(super) fn verify(
+    changes: &mut Changes<'_>,
+    resource: &str,
+    object: &mut Value,
+    old: &Value,
+) -> Result<(), ApiError> {
+    if object["spec"]["identity"].get("secretRef").is_none() {
+        object["spec"]["identity"] = old["spec"]["identity"].clone();
+    }
+    let is_given = object["spec"]["identity"].get("secretRef").is_some();
+    if !is_given {
+        object["spec"]["identity"] = json!({"secretRef": {"name": metadata::name(object), "namespace": NAMESPACE}});
+    }
+    let [namespace, name] =
+        ["namespace", "name"].map(|part| text(&object["spec"]["identity"]["secretRef"][part]).to_owned());
+    changes.depends_on((resource, metadata::name(object)), ("secrets", &namespace, &name));
+    let secret = match changes.get("secrets", &namespace, &name) {
+        None if !is_given => make_secret(changes, &name)?,
+        stored => stored.unwrap_or_default(),
+    };
+    let key = STANDARD.decode(text(&secret["data"]["key"])).ok().filter(|key| !key.is_empty());
+    let why = match (key.map(|key| identity_hash(&key)), text(&old["status"]["identityHash"])) {
+        (None, _) => Some(format!("the Secret {namespace}/{name} is missing, or has no entry key")),
+        (Some(hash), own) if own.is_empty() || own == hash => {
+            object["status"]["identityHash"] = hash.into();
+            None
+        }
+        (Some(_), _) => Some(format!("the Secret {namespace}/{name} has another key than at the beginning")),
+    };
+    changes.set_condition(object, "IdentityValid", why.map(|why| ("IdentityVerificationFailed", why)).as_ref());
+    Ok(())
 }
 
 /// Whether a claim now names a different export but still has the previous export's hash.

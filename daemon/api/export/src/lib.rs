@@ -19,7 +19,7 @@
 //! This crate must not know the verbs or routing: they call it.
 //!
 //! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage`, `shortage` and `transfer`, `claims`,
-//! `presence`, `binding`, `events`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`.
+//! `presence`, `binding`, `events`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`, [`cache`].
 
 mod changes;
 mod dependency;
@@ -37,6 +37,7 @@ pub mod claims;
 pub mod presence;
 
 mod binding;
+pub mod cache;
 pub mod defaults;
 mod endpoints;
 mod events;

@@ -38,6 +38,34 @@ pub struct Resource<'a> {
     pub(crate) schema: &'a str,
     /// The key of its bound CRD. The key's namespace is the storage name.
     pub key: Key,
+    /// Set if the objects come from a cached resource.
+    pub cache: Option<VirtualStorage<'a>>,
+}
+
+/// The `storage.virtual` of a resource.
+#[derive(Clone, Copy)]
+pub struct VirtualStorage<'a> {
+    /// The name of a ClusterCachedResourceEndpointSlice beside the export.
+    pub slice: &'a str,
+    /// The identity hash that the cached resource must have.
+    pub(crate) identity: &'a str,
+}
+
+impl<'a> VirtualStorage<'a> {
+    /// Reads an item of `spec.resources`.
+    pub(crate) fn of(resource: &'a Value) -> Option<Self> {
+        let storage = Some(&resource["storage"]["virtual"]).filter(|storage| storage.is_object())?;
+        Some(Self { slice: text(&storage["reference"]["name"]), identity: text(&storage["identityHash"]) })
+    }
+}
+
+impl Resource<'_> {
+    /// Whether an APIExport lists the resource with the same APIResourceSchema and kind of storage.
+    pub(crate) fn is_in(&self, export: &Value) -> bool {
+        let is_same =
+            |own: &Value| own["schema"] == self.schema && VirtualStorage::of(own).is_some() == self.cache.is_some();
+        items(&export["spec"]["resources"]).iter().any(is_same)
+    }
 }
 
 impl Offer {
@@ -104,7 +132,13 @@ impl Offer {
                 return None;
             }
             let storage = storage_name((group, plural), self.identity(), self.origin.cluster.as_str());
-            Some(Resource { group, plural, schema, key: crd_key(&storage, &self.id())? })
+            Some(Resource {
+                group,
+                plural,
+                schema,
+                key: crd_key(&storage, &self.id())?,
+                cache: VirtualStorage::of(resource),
+            })
         })
     }
 }
@@ -115,9 +149,4 @@ pub fn provider(state: &State, from: &ClusterId, reference: &PathReference) -> O
         "" => Some(from.clone()),
         path => look(state, &ClusterText::new(path).ok()?).map(|located| located.cluster),
     }
-}
-
-/// Whether an APIExport lists a resource with this APIResourceSchema.
-pub(crate) fn names_schema(export: &Value, schema: &str) -> bool {
-    items(&export["spec"]["resources"]).iter().any(|resource| resource["schema"] == schema)
 }

@@ -41,7 +41,7 @@ use hanse_api_kinds::shard::SHARDS;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
 use hanse_api_publication::copy::{self, Origin};
-use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_publication::excerpt::{CACHE_HEADERS, CACHE_SLICES, CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// The minimum pause between steps, which batches a burst of events. After a longer step the pause is as long as the
 /// step, up to `RETRY`, so that requests keep a core.
@@ -257,12 +257,15 @@ impl ExportReconciler {
         }
     }
 
-    /// Enqueues an export, or the exports that name a schema or a conversion.
+    /// Enqueues an export, the exports that name a schema or a conversion, or the users of a cache.
     fn enqueue_users(&mut self, state: &State, key: &Key) {
         let (resource, origin) = copy::original(key);
         if resource == EXPORTS {
             self.unserved.insert(export_at(key));
         } else if let Ok(provider) = ClusterId::new(origin) {
+            if resource == CACHE_HEADERS {
+                return self.wake(&Dependency::Cache(provider, key.name().to_owned()));
+            }
             let all = Origin::of(state, &provider).scope(EXPORTS);
             self.unserved.extend(self.services.crds.exports_naming(state, &all, key.name()).iter().map(export_at));
         }
@@ -271,7 +274,7 @@ impl ExportReconciler {
     fn enqueue_for(&mut self, state: &State, event: &Event) {
         let key = &event.key;
         match copy::original(key).0 {
-            EXPORTS | SCHEMAS | CONVERSIONS => {
+            EXPORTS | SCHEMAS | CONVERSIONS | CACHE_HEADERS => {
                 self.enqueue_users(state, key);
                 self.unused.extend((!is_used(state, key)).then(|| key.clone()));
             }
@@ -288,7 +291,7 @@ impl ExportReconciler {
                 self.exports.extend(presence::export_of(&event.object));
             }
             SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
-                for all in [SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
+                for all in [SLICES, CACHE_SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
                     state.list(&all, None).for_each(|(key, _)| self.enqueue(key.clone()));
                 }
             }

@@ -4,7 +4,7 @@
 //! its export or its schema exists only where it has consumers, so a consumer brings it along.
 
 use hanse_schema::crd::compile::Crd;
-use hanse_schema::export::{provider_of, shown_name};
+use hanse_schema::export::{CACHED, provider_of, shown_name};
 use hanse_schema::kinds::by_storage;
 use hanse_schema::value::text;
 use hanse_store::key::Key;
@@ -27,10 +27,11 @@ pub fn export_digest(services: &Services, state: &State, export: &str) -> Option
     Some(hashed(&format!("{} {spec}", offer.identity())))
 }
 
-/// Identifies the schema and the conversion rules of a bound CRD. `None` if the group lacks it.
+/// Identifies the schema, the storage and the conversion rules of a bound CRD. `None` if the group lacks it.
 pub fn crd_digest(state: &State, key: &Key) -> Option<String> {
     let held = state.get(key)?;
-    Some(format!("{} {}", held.label(SCHEMA_UID)?, crd::rules(&parsed(&held.bytes()).ok()?["spec"])))
+    let storage = if held.label(CACHED).is_some() { " cached" } else { "" };
+    Some(format!("{} {}{storage}", held.label(SCHEMA_UID)?, crd::rules(&parsed(&held.bytes()).ok()?["spec"])))
 }
 
 /// Stores a bound CRD that the group lacks: from its export if possible, or else from `brought`, the JSON of another

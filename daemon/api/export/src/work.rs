@@ -9,12 +9,12 @@ use serde_json::Value;
 
 use super::changes::Changes;
 use super::endpoints::{PARTITION_SETS, SLICES};
-use super::{binding, claims, defaults, endpoints, events, identity, unbinding};
+use super::{binding, cache, claims, defaults, endpoints, events, identity, unbinding};
 use hanse_api_http::status::ApiError;
-use hanse_api_publication::excerpt::{EXPORTS, scope};
+use hanse_api_publication::excerpt::{CACHE_SLICES, EXPORTS, scope};
 
 /// The resources whose status the reconciler computes.
-pub(super) const KINDS: [&str; 4] = [BINDINGS, EXPORTS, SLICES, PARTITION_SETS];
+pub(super) const KINDS: [&str; 5] = [BINDINGS, EXPORTS, SLICES, CACHE_SLICES, PARTITION_SETS];
 /// The most objects that one transaction takes from the pending work.
 const OBJECTS_MAX: usize = 512;
 
@@ -104,6 +104,7 @@ fn reconcile(changes: &mut Changes<'_>, keys: &BTreeSet<Key>) -> Result<(), ApiE
         match key.resource() {
             _ if changes.is_full() => return Ok(()),
             EXPORTS => identity::compute_status(changes, &mut object, &old)?,
+            CACHE_SLICES => cache::status::of_slice(changes, &mut object),
             SLICES => endpoints::compute_slice_status(changes, &mut object),
             _ => endpoints::compute_set_status(changes, &mut object)?,
         }

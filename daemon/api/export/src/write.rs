@@ -4,7 +4,7 @@
 use hanse_api_kinds::path_reference::PathReference;
 use hanse_base::id::ClusterId;
 use hanse_schema::cause::Cause;
-use hanse_schema::export::{BINDINGS, EXPORT_ROLES, GROUP, bound_export};
+use hanse_schema::export::{BINDINGS, CACHE_GROUP, CACHED_RESOURCES, EXPORT_ROLES, GROUP, bound_export};
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
@@ -15,10 +15,9 @@ use serde_json::{Value, json};
 
 use super::changes::{Changes, canonical};
 use super::endpoints::{PARTITION_SETS, SLICES};
-use super::offer::names_schema;
 use super::offer::{Offer, provider};
 use super::shortage::Growth;
-use super::{binding, breakage, claims, crd, endpoints, identity};
+use super::{binding, breakage, cache, claims, crd, endpoints, identity};
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::platform::check_declaration;
 use hanse_api_authz::rule::Action;
@@ -29,7 +28,7 @@ use hanse_api_kinds::crds::StatusCommit;
 use hanse_api_kinds::reference;
 use hanse_api_kinds::stored_object::set_label;
 use hanse_api_kinds::workspace_type::WORKSPACE_TYPES;
-use hanse_api_publication::excerpt::{CONVERSIONS, EXPORTS, SCHEMAS, scope};
+use hanse_api_publication::excerpt::{CACHE_SLICES, CONVERSIONS, EXPORTS, SCHEMAS, scope};
 
 /// The maximum number of bindings in a workspace, because its discovery documents list them all. Creating more returns
 /// 403.
@@ -59,12 +58,12 @@ pub async fn complete(
         within(context, claim, object)?;
     }
     claims::label(&bindings, &storage, object);
-    if [WORKSPACE_TYPES, SLICES].contains(&&*storage) {
+    if [WORKSPACE_TYPES, SLICES, CACHE_SLICES].contains(&&*storage) {
         reference::pin_written(&state, object, old);
     }
     if context.kind.bound_as().is_some() {
         settled.conditions.extend(still_bound(context, &state, &bindings, object, old)?);
-    } else if [BINDINGS, EXPORTS, SLICES, PARTITION_SETS].contains(&&*storage) {
+    } else if [BINDINGS, EXPORTS, SLICES, PARTITION_SETS, CACHED_RESOURCES, CACHE_SLICES].contains(&&*storage) {
         let own = Box::pin(own_kind(context, cluster, object, old, warnings)).await?;
         settled.conditions.extend(own.conditions);
         (settled.operations, settled.lock) = (own.operations, own.lock);
@@ -144,7 +143,7 @@ async fn own_kind(
     warnings: &mut Vec<String>,
 ) -> Result<StatusCommit, ApiError> {
     let (services, storage) = (context.services, context.storage());
-    if context.subresource == Subresource::Status && context.kind.group == GROUP {
+    if context.subresource == Subresource::Status && [GROUP, CACHE_GROUP].contains(&&*context.kind.group) {
         return Err(forbidden(context, object, "its status is written by the system".to_owned()));
     }
     if cluster.as_str().starts_with("system:") {
@@ -163,6 +162,7 @@ async fn own_kind(
         // Ignore errors: a consumer must be able to withdraw a claim while the provider's region is unreachable.
         drop(crd::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
     }
+    cache::admission::check(context, cluster, object, old).await?;
     let lock = services.crds.writers.take(cluster).await;
     let state = context.home.read_linearizable().await?;
     let mut changes = Changes::new(services, &state, cluster);
@@ -194,6 +194,11 @@ async fn own_kind(
             refuse_breakage(&changes, (object, old), warnings).await?;
             define(&mut changes, (object, old)).await.map_err(|refusal| over_budget(context, object, &refusal))?;
         }
+        CACHED_RESOURCES => {
+            identity::verify(&mut changes, CACHED_RESOURCES, object, old)?;
+            cache::status::of_written(&changes, object);
+        }
+        CACHE_SLICES => cache::status::of_slice(&mut changes, object),
         SLICES => endpoints::compute_slice_status(&mut changes, object),
         _ => endpoints::compute_set_status(&mut changes, object)?,
     }
@@ -274,8 +279,7 @@ async fn refuse_breakage(
     let offer = Offer::of(state, changes.cluster, export.clone());
     let mut causes = Vec::new();
     for (index, resource) in offer.resources().enumerate() {
-        let is_same = names_schema(old, resource.schema);
-        if is_same || old.is_null() && state.get(&resource.key).is_none() {
+        if resource.is_in(old) || old.is_null() && state.get(&resource.key).is_none() {
             continue;
         }
         let Some(crd) = crd::desired(state, &offer, &resource) else { continue };
@@ -293,7 +297,7 @@ async fn refuse_breakage(
 async fn define(changes: &mut Changes<'_>, (export, old): (&Value, &Value)) -> Result<(), Refusal> {
     let (services, state) = (changes.services, changes.state);
     let (offer, mut growth) = (Offer::of(state, changes.cluster, export.clone()), Growth::new(changes.cluster));
-    for resource in offer.resources().filter(|resource| !names_schema(old, resource.schema)) {
+    for resource in offer.resources().filter(|resource| !resource.is_in(old)) {
         let Some(draft) = crd::desired(state, &offer, &resource).and_then(|crd| Draft::of(&crd)) else { continue };
         growth.add(services, state, &resource.key, &draft)?;
         let is_unused = state.get(&resource.key).is_none() && state.count(&scope(resource.key.namespace(), None)) == 0;

@@ -4,6 +4,7 @@
 //! /clusters/<path | id | *>/<kubernetes path>      below a logical cluster
 //! /services/{initializing,terminating}workspaces/<cluster>:<type>/clusters/...
 //! /services/apiexport/<cluster id>/<export>/clusters/...
+//! /services/replication/<cluster id>/<slice of a cached resource>/clusters/...
 //! /services/apiresourceschema/<cluster id>[/clusters/<the same | *>]/<kubernetes path>
 //! /services/admin[/clusters/<any>]/<kubernetes path>   the regions, as Shards
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
@@ -263,6 +264,8 @@ pub struct Request {
     pub lifecycle: Option<Lifecycle>,
     /// The export whose virtual workspace the path addresses, if any.
     pub export: Option<ExportName>,
+    /// Whether that is the virtual workspace of one cached resource. `export` then has the name of its endpoint slice.
+    pub is_for_cache: bool,
     /// Whether the path addresses the virtual workspace of the schemas that the target has bound.
     pub is_for_schemas: bool,
     /// The identity hash after the resource name, as in `widgets:<hash>`.
@@ -283,6 +286,8 @@ pub struct Request {
 pub const ADMIN_CLUSTER: &str = "system:shards";
 /// The URL prefix of the virtual workspaces of exports.
 pub const EXPORT_SERVICE: &str = "/services/apiexport/";
+/// The URL prefix of the virtual workspaces of cached resources.
+pub const CACHE_SERVICE: &str = "/services/replication/";
 /// The URL prefix of the virtual workspaces of bound schemas.
 const SCHEMA_SERVICE: &str = "/services/apiresourceschema/";
 /// Maximum length of the segment after `/clusters/`. A longer workspace path cannot be used in a URL.
@@ -298,6 +303,7 @@ impl Request {
         let raw_query = query.to_owned();
         let query = Query::parse(query)?;
         let (lifecycle, path) = split_lifecycle(path)?;
+        let is_for_cache = path.starts_with(CACHE_SERVICE);
         let (export, path) = split_export(path)?;
         let is_for_schemas = path.starts_with(SCHEMA_SERVICE);
         let (target, rest) = match path.strip_prefix("/services/admin") {
@@ -320,7 +326,18 @@ impl Request {
             identity = Some(path.resource.split_off(colon + 1));
             path.resource.pop();
         }
-        Ok(Self { lifecycle, export, is_for_schemas, identity, target, kind, query, rest: rest.to_owned(), raw_query })
+        Ok(Self {
+            lifecycle,
+            export,
+            is_for_cache,
+            is_for_schemas,
+            identity,
+            target,
+            kind,
+            query,
+            rest: rest.to_owned(),
+            raw_query,
+        })
     }
 
     /// Builds an opaque request if the path names a mounted cluster. `/access/who-can`, `/move` and `/budget` are
@@ -332,6 +349,7 @@ impl Request {
         .then(|| Self {
             lifecycle: None,
             export: None,
+            is_for_cache: false,
             is_for_schemas: false,
             identity: None,
             target,
@@ -351,7 +369,8 @@ impl Request {
     /// The part of the path before `/clusters/`.
     pub fn service(&self) -> String {
         if let Some((cluster, name)) = &self.export {
-            return format!("{EXPORT_SERVICE}{cluster}/{name}");
+            let prefix = if self.is_for_cache { CACHE_SERVICE } else { EXPORT_SERVICE };
+            return format!("{prefix}{cluster}/{name}");
         }
         if let (true, Target::Cluster(consumer)) = (self.is_for_schemas, &self.target) {
             return format!("{SCHEMA_SERVICE}{}", consumer.as_str());
@@ -378,9 +397,11 @@ fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), ApiError> {
     Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.0 }), rest))
 }
 
-/// Takes the virtual workspace of an export off the path.
+/// Takes the virtual workspace of an export or of a cached resource off the path.
 fn split_export(path: &str) -> Result<(Option<ExportName>, &str), ApiError> {
-    let Some(rest) = path.strip_prefix(EXPORT_SERVICE) else { return Ok((None, path)) };
+    let Some(rest) = path.strip_prefix(EXPORT_SERVICE).or(path.strip_prefix(CACHE_SERVICE)) else {
+        return Ok((None, path));
+    };
     let (cluster, rest) = rest.split_once('/').ok_or(ApiError::NoSuchPath)?;
     let (name, rest) = rest.split_at(rest.find('/').ok_or(ApiError::NoSuchPath)?);
     let cluster = ClusterId::new(cluster).ok().ok_or_else(|| {

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hanse_schema::kind::{Kind, Verb};
+use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 
 use crate::discovery::{self, Discovery};
@@ -46,7 +46,7 @@ impl Catalogue {
 
     /// The catalogue of a virtual workspace that serves one of kcp's kinds for reading, without subresources.
     pub fn of_read_only(plural: &str) -> Arc<Self> {
-        let kinds = KINDS.iter().filter(|kind| kind.plural == plural).map(|kind| Arc::new(read_only(kind)));
+        let kinds = KINDS.iter().filter(|kind| kind.plural == plural).map(|kind| Arc::new(kind.read_only()));
         Arc::new(Self::of_some(&kinds.collect::<Vec<_>>(), &[]))
     }
 
@@ -85,12 +85,6 @@ impl Catalogue {
     ) -> Result<Response, ApiError> {
         self.openapi.respond(place, schemas, accept, if_none_match)
     }
-}
-
-/// A kind with only the verbs that read, and without subresources.
-#[must_use]
-pub fn read_only(kind: &Kind) -> Kind {
-    Kind { verbs: &[Verb::Get, Verb::List, Verb::Watch], subresources: Vec::new(), ..kind.clone() }
 }
 
 static BUILT_IN: LazyLock<Arc<Catalogue>> =

@@ -26,7 +26,7 @@ pub struct Converter {
     egress: Arc<dyn Egress>,
     random: Arc<dyn Random>,
     /// The logical cluster that has the CRD. `None` for requests that involve no custom resource.
-    cluster: Option<ClusterId>,
+    pub(crate) cluster: Option<ClusterId>,
 }
 
 impl Converter {

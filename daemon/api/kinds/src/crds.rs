@@ -239,7 +239,10 @@ impl CrdCache {
             binding.is_some_and(|binding| binding.deletes && binding.export == key.name())
         };
         let (all, schemas) = self.outlines(state, keys)?;
-        let names: Vec<String> = only.into_iter().flatten().map(|kind| kind.qualified_resource()).collect();
+        let names: Vec<String> = match only {
+            Some(only) => only.iter().map(|kind| kind.qualified_resource()).collect(),
+            None => vec!["*".to_owned()],
+        };
         let digest: ContentDigest = all
             .iter()
             .fold(Sha256::new_with_prefix(names.join(" ")), |hash, (key, outline)| {

@@ -45,6 +45,8 @@ struct Spec<'a> {
     scope: Value,
     #[serde(default)]
     bound_as: Value,
+    #[serde(default)]
+    cached: Value,
     #[serde(borrow)]
     versions: Vec<Version<'a>>,
 }
@@ -99,6 +101,7 @@ impl<'a> StoredCrd<'a> {
         }
         let spec = json!({
             "group": spec.group, "names": names, "scope": spec.scope, "boundAs": spec.bound_as, "versions": versions,
+            "cached": spec.cached,
         });
         Some(Skimmed { spec, sizes, bytes })
     }
@@ -145,9 +148,10 @@ impl Outline {
     pub(crate) fn closed(&self) -> impl Iterator<Item = CustomKind> {
         const VERBS: &[Verb] =
             &[Verb::Delete, Verb::DeleteCollection, Verb::Get, Verb::List, Verb::Patch, Verb::Update, Verb::Watch];
-        self.kinds
-            .iter()
-            .map(|own| CustomKind { kind: Arc::new(Kind { verbs: VERBS, ..Kind::clone(&own.kind) }), ..*own })
+        self.kinds.iter().map(|own| {
+            let verbs = if own.kind.is_cached() { own.kind.verbs } else { VERBS };
+            CustomKind { kind: Arc::new(Kind { verbs, ..Kind::clone(&own.kind) }), ..*own }
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! References by path in WorkspaceTypes and APIExportEndpointSlices. A path can later name another workspace, but a
+//! References by path in WorkspaceTypes and endpoint slices. A path can later name another workspace, but a
 //! reference keeps its original target.
 //!
 //! The server *pins* a reference when it is written, or as soon as its path resolves: an annotation holds the id of
@@ -22,7 +22,8 @@ use hanse_api_http::request::ClusterText;
 /// The prefix of the pin annotations. The server overwrites those that a client sends.
 pub const PINNED: &str = "references.hanse.dev/";
 /// The fields that hold a reference, or a list of them.
-const FIELDS: [&str; 6] = [
+const FIELDS: [&str; 7] = [
+    "/spec/clusterCachedResource",
     "/spec/defaultAPIBindings",
     "/spec/defaultChildWorkspaceType",
     "/spec/export",

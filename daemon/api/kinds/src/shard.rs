@@ -2,7 +2,7 @@
 //! copies of what the others publish.
 
 use bytes::Bytes;
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::metadata;
 use hanse_schema::quantity::Quantity;
 use hanse_store::key::{Key, Scope};
@@ -67,6 +67,15 @@ pub fn scope() -> Scope {
 /// A Shard as this region holds it.
 pub fn get(state: &State, name: &str) -> Option<Value> {
     serde_json::from_slice(&stored(state, name)?).ok()
+}
+
+/// The format that a region writes; 0 if its Shard does not tell, as that of an older version.
+pub fn format_of(state: &State, group: &GroupId) -> u8 {
+    if group == state.group() {
+        return state.format();
+    }
+    let told = get(state, group.as_str()).and_then(|shard| metadata::annotation(&shard, FORMAT)?.parse().ok());
+    told.unwrap_or(0)
 }
 
 fn stored(state: &State, name: &str) -> Option<Bytes> {

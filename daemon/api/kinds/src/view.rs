@@ -8,6 +8,8 @@
 //! stored version, converted, and pruned to the schema of the request's version. Unknown fields are dropped, and the
 //! defaults are those of the stored version.
 //!
+//! The objects of a cached resource always take that way, because their writer has another CRD.
+//!
 //! Built-in kinds are stored as they are served, except Events, which [`hanse_schema::convert`] translates.
 //!
 //! [`take_over`]: hanse_store::object::take_over
@@ -18,6 +20,7 @@ use bytes::Bytes;
 use hanse_schema::kind::{Custom, Kind, SchemaText, Selectable, Shape};
 use hanse_schema::structural;
 use hanse_schema::structural::schema::Schema;
+use hanse_store::key::Scope;
 use hanse_store::object::{Object, begin_with_version};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -26,7 +29,7 @@ use serde_json::Value;
 use crate::conversion::Converter;
 use crate::conversion_memo::ConversionMemo;
 use crate::crds::{CrdCache, ServedKind};
-use crate::stored_object::parsed;
+use crate::stored_object::{annotate_cluster, parsed};
 use hanse_api_http::chunk::Chunk;
 use hanse_api_http::memory;
 use hanse_api_http::status::ApiError;
@@ -41,6 +44,8 @@ pub struct View {
     converter: Converter,
     /// Set if the CRD has a conversion webhook or conversion rules.
     pub memo: Option<Arc<ConversionMemo>>,
+    /// The place of the objects, if they come from a cached resource.
+    pub cache: Option<Arc<Scope>>,
 }
 
 impl View {
@@ -48,7 +53,7 @@ impl View {
     pub fn new(found: ServedKind, converter: Converter) -> Self {
         let converts =
             found.kind.custom().is_some_and(|custom| custom.conversion.is_some() || !custom.rules.is_empty());
-        Self { found, converter, memo: converts.then(Arc::default) }
+        Self { found, converter, memo: converts.then(Arc::default), cache: None }
     }
 
     /// Repeats a managed fields computation until all the conversions that it needs have been fetched.
@@ -123,6 +128,7 @@ impl View {
             None => true,
             Some(custom) => {
                 self.is_stored_version(custom)
+                    && !self.found.kind.is_cached()
                     && object.revision() > self.found.since
                     && object.begins_with_version(&custom.storage_version)
                     && !lacks_default_status(custom, object)
@@ -231,6 +237,10 @@ impl View {
         let desired = self.found.kind.api_version();
         let is_other: Vec<bool> = values.iter().map(|value| value["apiVersion"] != desired).collect();
         for value in &mut values {
+            // As in kcp, a cached object looks like one of the consumer's own.
+            if let Some(consumer) = self.converter.cluster.as_ref().filter(|_| self.found.kind.is_cached()) {
+                annotate_cluster(value, consumer);
+            }
             // A CRD may have gained a large default after many small objects were stored.
             memory::reserve_call(restore_in_own_version(custom, value))?;
         }

@@ -3,6 +3,8 @@
 //! The copy of `<resource>` in `<cluster>` of `<group>` is stored under the resource `published/<resource>`, which no
 //! URL can name, in the logical cluster `system:published:<group>` and the namespace `<cluster>`. An object that was
 //! omitted for lack of space has a marker there instead, under the resource `published/left-out`.
+//!
+//! The entries of each cache get a resource of their own, so that they form one scope, with their own names.
 
 use std::time::Duration;
 
@@ -12,12 +14,14 @@ use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::excerpt::{self, CONVERSIONS, DECIDING, SCHEMAS};
+use crate::excerpt::{self, CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES, CONVERSIONS, DECIDING, SCHEMAS};
 use crate::stay::Stay;
 use hanse_api_kinds::binding::hashed;
 
 const CURSORS: &str = "published/cursors";
 const LEFT_OUT: &str = "left-out";
+const OF_CACHES: [&str; 3] = [CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES];
+const WITHOUT_GRANTS: [&str; 5] = [SCHEMAS, CONVERSIONS, CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES];
 
 /// The progress of a copy.
 #[derive(Debug, Clone, Deserialize)]
@@ -92,9 +96,9 @@ pub fn is_whole(state: &State, cluster: &ClusterId) -> bool {
         return false;
     }
     let marks = scope(group, LEFT_OUT, Some(cluster));
-    let is_of_schema = |key: &Key| [SCHEMAS, CONVERSIONS].iter().any(|resource| key.name().starts_with(resource));
+    let grants_nothing = |key: &Key| WITHOUT_GRANTS.iter().any(|resource| key.name().starts_with(resource));
     left_out(state, group) == 0
-        || state.get(&overflow_key(group)).is_none() && state.list(&marks, None).all(|(key, _)| is_of_schema(key))
+        || state.get(&overflow_key(group)).is_none() && state.list(&marks, None).all(|(key, _)| grants_nothing(key))
 }
 
 /// The key of an omitted object's marker. With an empty name it represents any number of objects.
@@ -127,7 +131,15 @@ pub fn scope(group: &GroupId, resource: &str, cluster: Option<&ClusterId>) -> Sc
 
 /// The key of one object's copy.
 pub fn key(group: &GroupId, resource: &str, cluster: &ClusterId, name: &str) -> Option<Key> {
+    if resource == CACHE_ENTRIES {
+        let (cache, name) = name.split_once('/')?;
+        return entries(group, cluster, cache).key(name);
+    }
     Key::new(&stored_as(resource), &place(group), cluster.as_str(), name).ok()
+}
+
+fn entries(group: &GroupId, cluster: &ClusterId, cache: &str) -> Scope {
+    scope(group, &format!("{CACHE_ENTRIES}/{cache}"), Some(cluster))
 }
 
 /// The revision of the copy's last change that affects authorization.
@@ -162,6 +174,22 @@ impl Origin {
             Some(group) => scope(group, resource, Some(&self.cluster)),
             None => excerpt::scope(resource, Some(&self.cluster)),
         }
+    }
+
+    /// The local scope that holds the entries of one of the logical cluster's caches.
+    pub fn entries(&self, cache: &str) -> Scope {
+        match &self.elsewhere {
+            Some(group) => entries(group, &self.cluster, cache),
+            None => Scope { namespace: Some(cache.to_owned()), ..self.scope(CACHE_ENTRIES) },
+        }
+    }
+
+    /// Whether a part of the logical cluster's caches may have been omitted for lack of space.
+    pub fn lacks_caches(&self, state: &State) -> bool {
+        let Some(group) = &self.elsewhere else { return false };
+        let marks = scope(group, LEFT_OUT, Some(&self.cluster));
+        state.get(&overflow_key(group)).is_some()
+            || state.list(&marks, None).any(|(key, _)| OF_CACHES.iter().any(|own| key.name().starts_with(own)))
     }
 
     /// The local key of one published object; `None` if the names form no valid key.

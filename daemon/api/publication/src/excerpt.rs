@@ -19,8 +19,8 @@ use hanse_api_kinds::reference::PINNED;
 use hanse_api_kinds::shard::{REPRESENTATION, SHARDS};
 
 pub use hanse_store::published::{
-    AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, EXPORTS, ISSUERS, MOUNTS, SCHEMAS, SERVICE_ACCOUNTS,
-    USERS,
+    AGENTS, CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, CONVERSIONS, EXPORTS,
+    ISSUERS, MOUNTS, SCHEMAS, SERVICE_ACCOUNTS, USERS,
 };
 
 /// The resources that affect authorization in a logical cluster.
@@ -105,7 +105,7 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
         }
         LOGICAL_CLUSTERS => of_logical_cluster(&object, metadata)?,
         SHARDS if metadata::annotation(&object, REPRESENTATION).is_some() => return None,
-        SHARDS => object,
+        SHARDS | CACHE_ENTRIES => object,
         AGENTS | MOUNTS => json!({"metadata": metadata, "spec": object["spec"], "status": object["status"]}),
         EXPORTS => {
             let annotations = metadata::annotations(&object)
@@ -115,7 +115,7 @@ pub fn excerpt(state: &State, key: &Key, object: &Object) -> Option<Value> {
             metadata["annotations"] = annotations.map(|(key, value)| (key.clone(), value.clone())).collect();
             json!({"metadata": metadata, "spec": object["spec"], "status": {"identityHash": object["status"]["identityHash"]}})
         }
-        WORKSPACE_TYPES => {
+        WORKSPACE_TYPES | CACHE_SLICES => {
             for (key, id) in
                 metadata::annotations(&object).into_iter().flatten().filter(|(key, _)| key.starts_with(PINNED))
             {

@@ -24,7 +24,7 @@ use hanse_store::txn::Operation;
 use serde_json::json;
 
 use crate::copy;
-use crate::excerpt::{CLUSTER_ROLE_BINDINGS, SCHEMAS, published, short_binding};
+use crate::excerpt::{CACHE_ENTRIES, CLUSTER_ROLE_BINDINGS, SCHEMAS, published, short_binding};
 use crate::message::{Item, PublicationError};
 use crate::rank::{BEST, LARGE};
 use hanse_api_http::federation::Federation;
@@ -134,7 +134,7 @@ impl Intake<'_> {
     }
 
     /// Computes the writes that update the copy to the items, as far as they fit. Skips resources that only a newer
-    /// version publishes. A list also takes the schemas of large tenants out of a copy that is above its limit.
+    /// version publishes. A list also takes the schemas and caches of large tenants out of an overfull copy.
     pub(super) fn take(mut self, items: &[Item], is_list: bool) -> Result<PageChanges, PublicationError> {
         let (mut taken, has_marks) = (PageChanges::default(), copy::left_out(self.state, self.group) > 0);
         let size = |draft: &Option<Draft>| draft.as_ref().map_or(0, |draft| draft.bytes.len() as u64);
@@ -144,7 +144,9 @@ impl Intake<'_> {
             let mark = || copy::mark_key(self.group, &item.resource, &item.cluster, &item.name);
             let old_mark = has_marks.then(mark).flatten().filter(|mark| self.state.get(mark).is_some());
             let growth = size(&draft).saturating_sub(size(&held));
-            let is_bulk = item.rank == LARGE && item.resource == SCHEMAS && size(&draft) > COPY_SLACK_BYTES as u64;
+            let is_bulk = item.rank == LARGE
+                && [SCHEMAS, CACHE_ENTRIES].contains(&&*item.resource)
+                && size(&draft) > COPY_SLACK_BYTES as u64;
             if is_list && is_bulk && held.is_some() && self.used > self.limit {
                 self.used = self.used.saturating_sub(size(&held) + self.object_bytes);
                 taken.operations.push(Operation::Delete(key));
@@ -209,7 +211,8 @@ impl Intake<'_> {
         // A daemon that reads only earlier formats compares a backup's bindings with their copies as text.
         let is_short = item.resource == CLUSTER_ROLE_BINDINGS && self.state.format() >= format::WITH_BUDGETS;
         let whole = if is_short { Draft::of(&short_binding(object)) } else { Draft::of(object) }?;
-        Some(Draft { bytes: whole.bytes, revision_at: whole.revision_at, ..Draft::default() })
+        let labels = if item.resource == CACHE_ENTRIES { whole.labels } else { Box::default() };
+        Some(Draft { bytes: whole.bytes, revision_at: whole.revision_at, labels, ..Draft::default() })
     }
 
     /// A list keeps the keys of all objects until it ends, so they share the bytes of the stored ones.

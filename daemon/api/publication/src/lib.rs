@@ -2,7 +2,7 @@
 //!
 //! They are a logical cluster's access rules (ClusterRoles and their bindings), WorkspaceTypes, exports with the
 //! schemas that they name, the admission policies and webhooks of providers, mounts, the users and issuers of `root`,
-//! and each region's Shard with its public keys. `excerpt` has the exact list.
+//! cached resources, and each region's Shard with its public keys. `excerpt` has the exact list.
 //!
 //! Promise: each group is the only writer of its publications. The leader of every other group lists them, follows
 //! their changes with a cursor, and commits them as ordinary objects of a `system:` logical cluster. So a copy is as

@@ -103,6 +103,11 @@ fn select(state: &State, cluster: ClusterId, kind: &Kind, reference: &Value) -> 
     if resource == "secrets" {
         return Err("Secrets do not leave the provider's region: use another kind of parameters".to_owned());
     }
+    if kind.is_cached() {
+        return Err(
+            "another workspace's cached resource is not published again: use another kind of parameters".to_owned()
+        );
+    }
     let selector = Selector::from_object(&reference["selector"], "").map_err(|causes| aggregate(&causes))?;
     let namespace = Some(text(&reference["namespace"]).to_owned()).filter(|namespace| !namespace.is_empty());
     let scope = Scope { resource, cluster: Some(cluster), namespace };
@@ -121,8 +126,11 @@ fn select(state: &State, cluster: ClusterId, kind: &Kind, reference: &Value) -> 
     Ok(objects)
 }
 
-/// A stored object in the version that the policy names.
-fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
+/// A stored object in the version of `kind`, without its managed fields.
+///
+/// # Errors
+/// The conversion fails, or needs a webhook.
+pub fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
     metadata::remove_field(&mut object, "managedFields");
     let Some(custom) = kind.custom() else { return Ok(from_stored(kind, object)) };
     if let Some(version) = custom.version(text(&object["apiVersion"])) {
@@ -131,7 +139,7 @@ fn served(kind: &Kind, mut object: Value) -> Result<Value, String> {
     let desired = kind.api_version();
     if object["apiVersion"] != desired {
         if custom.conversion.is_some() {
-            return Err("parameters that need a conversion webhook stay in the provider's region".to_owned());
+            return Err("objects that need a conversion webhook stay in the provider's region".to_owned());
         }
         custom.rules.convert(&mut object, &desired)?;
         object["apiVersion"] = desired.into();

@@ -23,7 +23,7 @@ use hanse_store::txn::Operation;
 use tokio::time::Instant;
 
 use crate::copy;
-use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_kinds::logical_cluster::{self, LOGICAL_CLUSTERS};
 
 const STAYS: &str = "stays";
 const FIRST: Epoch = Epoch(1);
@@ -81,6 +81,12 @@ impl<'a> Stay<'a> {
 /// The other group that decides about a logical cluster: its home, or the home before while it is on its way here.
 pub fn authority<'a>(state: &'a State, cluster: &ClusterId) -> Option<&'a GroupId> {
     state.home_of(cluster).filter(|home| *home != state.group()).or_else(|| Stay::of(state, cluster).copy)
+}
+
+/// The keys that are written when this group begins to use another stay of a logical cluster.
+pub fn witnesses(state: &State, cluster: &ClusterId) -> Vec<Key> {
+    let marks = state.others().filter_map(|group| mark_key(group, cluster));
+    marks.chain(state.workspace_key(cluster).cloned()).chain(logical_cluster::key(cluster)).collect()
 }
 
 /// Whether the group's own objects of a logical cluster are the only whole publications that it has of it.

@@ -48,6 +48,7 @@ use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_context::traffic::Traffic;
 use hanse_api_egress::waits;
+use hanse_api_export::cache::reconciler::CacheReconciler;
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::all_headers;
@@ -462,6 +463,12 @@ impl Api {
     #[must_use]
     pub fn export_reconciler(&self) -> ExportReconciler {
         ExportReconciler::new(Arc::clone(&self.services))
+    }
+
+    /// The reconciler of cached resources, for the group's leader to run.
+    #[must_use]
+    pub fn cache_reconciler(&self) -> CacheReconciler {
+        CacheReconciler::new(Arc::clone(&self.services))
     }
 
     /// Records in the group which exports providers watch on this daemon, until `stop` is set. Every daemon runs it.

@@ -42,7 +42,7 @@ use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
-use hanse_api_export::{bound_schemas, maximum};
+use hanse_api_export::{bound_schemas, cache, maximum};
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::ClientCredentials;
 use hanse_api_http::federation::locate::ClusterLocation;
@@ -287,6 +287,10 @@ fn subresource(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError
     if hanse_api_workspace::is_move(kind, path) || hanse_api_workspace::is_question(path) {
         return Ok(Subresource::Object);
     }
+    if kind.is_cached() && !path.verb.reads() {
+        let subject = Subject::new(&path.group, &path.resource, path.name.as_deref().unwrap_or_default());
+        return Err(ApiError::forbidden(subject, "a cached resource is read-only: its provider changes the originals"));
+    }
     let subresource = subresource_of(kind, path)?;
     check_shape(kind, subresource, path)?;
     Ok(subresource)
@@ -315,9 +319,7 @@ async fn serve_here(
     let RequestKind::Resource(path) = &request.kind else { return Err(ApiError::NoSuchPath) };
     let (user, purpose, headers, query) = (&**user, &*purpose, &**headers, &request.query);
     let (kind, subresource) = (&found.kind, subresource(&found.kind, path)?);
-    let provider = kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
-    let view =
-        View::new(found.clone(), Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref())));
+    let view = view_of(services, cluster, found).await?;
     let recording = ledger.as_ref().map(|ledger| Arc::clone(ledger) as Arc<dyn Home>);
     let home = recording.as_ref().unwrap_or_else(|| services.federation.local());
     let context = Context {
@@ -359,12 +361,22 @@ async fn serve_here(
     let mut response = hanse_api_verbs::respond(&call, body).await?;
     if let Some(watch_end) = watch_end {
         response = response.map(|body| watch_end.applied_to(body));
-        if let Some((provider, name)) = &request.export {
+        if let Some((provider, name)) = request.export.as_ref().filter(|_| !kind.is_cached()) {
             response = response.map(|body| body.holding(services.provider_watches.open(format!("{provider}:{name}"))));
         }
     }
     response::warn(&mut response, deprecation.as_slice());
     Ok(response)
+}
+
+async fn view_of(services: &Services, cluster: Option<&ClusterId>, found: &ServedKind) -> Result<View, ApiError> {
+    let provider = found.kind.bound_as().and_then(provider_of).and_then(|id| ClusterId::new(id).ok());
+    let converter = Converter::new(&services.egress, &services.random, cluster.or(provider.as_ref()));
+    let mut view = View::new(found.clone(), converter);
+    if found.kind.is_cached() {
+        view.cache = Box::pin(cache::source::entries(services, cluster, found)).await?.map(Arc::new);
+    }
+    Ok(view)
 }
 
 fn subresource_of(kind: &Kind, path: &ResourcePath) -> Result<Subresource, ApiError> {

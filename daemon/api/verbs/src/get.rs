@@ -10,7 +10,7 @@ use http::StatusCode;
 use crate::call::Call;
 use crate::default_role;
 use crate::response_format::ResponseFormat;
-use hanse_api_export::{bound_schemas, system};
+use hanse_api_export::{bound_schemas, cache, system};
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::moving;
 use hanse_api_http::limits::REVISION_TIMEOUT;
@@ -45,6 +45,7 @@ pub(crate) async fn state(call: &Call<'_>, desired: RequestedRevision) -> Result
     if !call.path.verb.reads() {
         return Ok(state);
     }
+    cache::source::expect_current(call, &state)?;
     bound_schemas::shown(call, default_role::shown(call, system::shown(state, call.cluster, call.kind)))
 }
 

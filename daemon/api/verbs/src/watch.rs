@@ -13,6 +13,7 @@
 //! It holds no compiled CRD, which would escape the bound of their cache. It looks that up for each line that needs it.
 
 mod bound_kinds;
+mod cache;
 mod crd;
 mod relist;
 
@@ -31,7 +32,7 @@ use hanse_schema::protobuf;
 use hanse_schema::types::meta::STATUS;
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::{Compacted, Event};
-use hanse_store::key::Key;
+use hanse_store::key::{Key, Scope};
 use hanse_store::line;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -44,6 +45,7 @@ use crate::get;
 use crate::response_format::ResponseFormat;
 use crate::selection::Selection;
 use bound_kinds::BoundKinds;
+use cache::CacheWatch;
 use crd::{Change, Crd};
 use hanse_api_context::metrics::WatchEnd;
 use hanse_api_context::metrics::apiserver::labels::ResourceLabel;
@@ -127,6 +129,7 @@ pub(crate) async fn watch(call: &Call<'_>) -> Result<Response, ApiError> {
         Watch::new(lines, subscription, slot).starting_with(initial, start, after).timed(&options, call.services);
     watch.initial_memory = initial_memory;
     watch.crd = Crd::of(call);
+    watch.cache = CacheWatch::of(call, &state, after)?;
     watch.bound_kinds = bound_kinds;
     watch.relists = Relist::of(call, after.min(selected));
     Ok(streamed(Body::stream(stream::unfold(Box::new(watch), Watch::step))))
@@ -156,7 +159,9 @@ impl Start {
         let state = get::state(call, options.revision).await?;
         let start = Self::of(options, &state);
         if let (Self::After(revision), Some(cluster)) = (start, call.cluster) {
-            let arrived = Some(moving::arrived(&state, &call.scope())).filter(|arrived| revision < *arrived);
+            // The scope of a cached resource is in another logical cluster.
+            let own = Scope { cluster: Some(cluster.clone()), ..call.scope() };
+            let arrived = Some(moving::arrived(&state, &own)).filter(|arrived| revision < *arrived);
             // Workspaces were here before their parent, whose LogicalCluster tells only of later paths.
             let known = state.custody(cluster).map_or(revision, |custody| revision.max(custody.arrived));
             if let Some(since) = arrived.or_else(|| logical_cluster::arrived_after(&state, cluster, known)) {
@@ -314,6 +319,8 @@ struct Watch {
     lines: Lines,
     /// `None` for built-in kinds.
     crd: Option<Crd>,
+    /// Only for a cached resource.
+    cache: Option<Box<CacheWatch>>,
     /// Empty outside virtual workspaces.
     relists: Vec<Relist>,
     /// Only for a watch of all CRDs of a logical cluster.
@@ -352,6 +359,7 @@ impl Watch {
         Self {
             lines,
             crd: None,
+            cache: None,
             relists: Vec::new(),
             bound_kinds: None,
             subscription,
@@ -411,6 +419,10 @@ impl Watch {
         self.crd.as_ref().map_or(Change::None, |crd| crd.change(&self.lines.services, &mut self.lines.view))
     }
 
+    fn expect_same_cache(&mut self) -> Result<(), ApiError> {
+        self.cache.as_ref().map_or(Ok(()), |cache| cache.check(&self.lines.services, self.lines.view.found()))
+    }
+
     /// The last bookmark lets a quiet watch resume from now, and not from its last event.
     fn finish(&mut self, end: WatchEnd) -> Result<Option<Bytes>, ApiError> {
         (self.ended, self.end) = (true, end);
@@ -451,6 +463,7 @@ impl Watch {
             if change == Change::Redefined {
                 return Ok(self.redefined());
             }
+            self.expect_same_cache()?;
             if let Some(chunk) = self.initial_chunk().await? {
                 return Ok(Some(chunk));
             }
@@ -464,6 +477,7 @@ impl Watch {
                 () = self.closed.as_mut() => WakeReason::End,
                 () = self.timer.as_mut() => WakeReason::Timer,
                 written = Crd::written(&mut self.crd) => WakeReason::Crd(written),
+                written = CacheWatch::written(&mut self.cache) => WakeReason::Crd(written),
                 batch = self.subscription.next() => WakeReason::Batch(batch),
                 cluster = BoundKinds::changed(&mut self.bound_kinds) => WakeReason::BoundKinds(cluster),
             };
@@ -492,6 +506,7 @@ impl Watch {
 
     /// The lines of a batch. A single line is shared without a copy; several are concatenated.
     async fn chunk(&mut self, events: &[Arc<Event>]) -> Result<Option<Bytes>, ApiError> {
+        self.expect_same_cache()?;
         let mut only = None;
         let mut joined = BytesMut::new();
         for event in events {

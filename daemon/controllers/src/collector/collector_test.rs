@@ -109,6 +109,21 @@ fn a_great_many_dependents_go_in_bounded_transactions() {
     assert!(names(&group).is_empty());
 }
 
+fn thing() -> Value {
+    json!({"apiVersion": "example.com/v1", "kind": "Thing", "name": "one", "uid": uid("one")})
+}
+
+#[test]
+fn an_object_whose_owner_is_cached_stays() {
+    for (labels, stays) in [(json!({}), false), (json!({"cached": "true"}), true)] {
+        let mut group = group();
+        group.bind_things(&labels);
+        put(&group, "order", &[thing()]);
+        group.settle();
+        assert_eq!(group.exists(&map("order")), stays, "{labels}");
+    }
+}
+
 #[test]
 fn an_object_whose_owner_was_never_there_goes() {
     let mut group = group();

@@ -30,6 +30,8 @@ pub struct Crd {
     pub rules: Arc<Rules>,
     /// `boundAs`. Only the CRDs of APIExports have it.
     pub bound_as: Option<String>,
+    /// `cached`. Only the CRDs of APIExports have it.
+    pub is_cached: bool,
     /// `nameValidation`. Only the CRDs of APIExports have it.
     pub name_rule: NameRule,
 }
@@ -165,6 +167,7 @@ impl Crd {
                     .map_err(|cause| CompileError::Conversion(cause.message))?,
             ),
             bound_as: spec.optional_text("boundAs").map(str::to_owned),
+            is_cached: spec.flag(crate::export::CACHED),
             name_rule: if spec.text("nameValidation") == "PathSegmentName" {
                 NameRule::PathSegment
             } else {

@@ -35,7 +35,8 @@ impl Crd {
                 rules: Arc::clone(&self.rules),
                 bound_as: self.bound_as.clone(),
             };
-            Arc::new(self.kind(version, Shape::Structural(Arc::new(custom))))
+            let kind = self.kind(version, Shape::Structural(Arc::new(custom)));
+            Arc::new(if self.is_cached { kind.read_only() } else { kind })
         };
         served.map(kind).collect()
     }

@@ -16,6 +16,8 @@ const CLAIM_LISTS: [(&str, &str); 3] = [
     ("/status/appliedPermissionClaims", "apis.v1alpha2.kcp.io/status-applied-permission-claims"),
     ("/status/exportPermissionClaims", "apis.v1alpha2.kcp.io/status-export-permission-claims"),
 ];
+/// The v1alpha1 annotation that preserves the resources with `storage.virtual`.
+const VIRTUAL_RESOURCES: &str = "apis.v1alpha2.kcp.io/resource-schemas";
 const DELETION_POLICY: &str = "apis.v1alpha2.kcp.io/deletion-policy";
 /// On a binding, written by the server: the claims of its export that have a `resourceSelector`.
 const SELECTING_EXPORT_CLAIMS: &str = "apis.v1alpha2.kcp.io/v1alpha1-export-permission-claims";
@@ -45,13 +47,20 @@ pub(crate) fn up(mut object: Value) -> Value {
         annotate(&mut object, key, None);
     }
     let policy = metadata::annotation(&object, DELETION_POLICY).map(Value::from);
+    let cached = carried(&object, VIRTUAL_RESOURCES);
     if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
         spec.extend(policy.map(|policy| ("deletionPolicy".to_owned(), policy)));
         if let Some(names) = spec.shift_remove("latestResourceSchemas") {
             let resources = if names.is_array() { items(&names).iter().map(resource).collect() } else { names };
             spec.insert("resources".to_owned(), resources);
         }
+        if !items(&cached).is_empty()
+            && let Value::Array(resources) = spec.entry("resources").or_insert_with(|| json!([]))
+        {
+            resources.extend(items(&cached).iter().filter(|resource| is_virtual(resource)).cloned());
+        }
     }
+    annotate(&mut object, VIRTUAL_RESOURCES, None);
     annotate(&mut object, DELETION_POLICY, None);
     carry(&mut object, SELECTING_CLAIMS, selecting);
     set_version(&mut object, "apis.kcp.io/v1alpha2");
@@ -77,9 +86,12 @@ pub(crate) fn down(mut object: Value) -> Value {
         });
         carry(&mut object, key, kept);
     }
+    let cached = items(&object["spec"]["resources"]).iter().filter(|resource| is_virtual(resource)).cloned().collect();
+    carry(&mut object, VIRTUAL_RESOURCES, cached);
     if let Some(spec) = object.get_mut("spec").and_then(Value::as_object_mut) {
         if let Some(resources) = spec.shift_remove("resources") {
-            let names = items(&resources).iter().map(|resource| resource["schema"].clone());
+            let stored = items(&resources).iter().filter(|resource| !is_virtual(resource));
+            let names = stored.map(|resource| resource["schema"].clone());
             spec.insert("latestResourceSchemas".to_owned(), names.collect());
         }
         let policy = spec.shift_remove("deletionPolicy").filter(|policy| policy != "Delete");
@@ -131,6 +143,10 @@ fn raise(claim: &mut Value, is_scoped: bool) {
 /// Whether the claims of the list have a selector in v1alpha2.
 fn is_scoped(object: &Value, list: &str) -> bool {
     object["kind"] == "APIBinding" && list != "/status/exportPermissionClaims"
+}
+
+fn is_virtual(resource: &Value) -> bool {
+    resource["storage"]["virtual"].is_object()
 }
 
 fn resource(schema: &Value) -> Value {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::conversion::Rules;
 use super::v1alpha1::{self, ITEMS_MAX};
-use super::{GROUP, crd};
+use super::{CACHE_GROUP, GROUP, crd};
 use crate::cause::Cause;
 use crate::format::dns_1035_label;
 use crate::kind::Subresource;
@@ -60,14 +60,52 @@ pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
         let offered = (text(&resource["group"]), text(&resource["name"]));
         causes.extend(schema_name(&format!("{field}.schema"), text(&resource["schema"]), offered));
         if !resource["storage"]["virtual"].is_null() {
-            causes.push(Cause::forbidden(
-                format!("{field}.storage.virtual"),
-                "Hanse stores all exported objects: write crd: {}",
-            ));
+            virtual_storage(&resource["storage"], &format!("{field}.storage"), causes);
         }
     });
     each(spec, "permissionClaims", &["resource", "group"], causes, claim);
     causes.extend(v1alpha1::refusal(object));
+    identity(spec, causes);
+}
+
+fn virtual_storage(storage: &Value, field: &str, causes: &mut Vec<Cause>) {
+    if storage["crd"].is_object() {
+        causes.push(Cause::invalid_value(field, Some(storage), "Exactly one of crd or virtual must be set"));
+    }
+    causes.extend(required(&storage["virtual"], &format!("{field}.virtual"), "identityHash"));
+    let (reference, field) = (&storage["virtual"]["reference"], format!("{field}.virtual.reference"));
+    named_reference(reference, &field, causes);
+    for (part, served) in [("apiGroup", CACHE_GROUP), ("kind", "ClusterCachedResourceEndpointSlice")] {
+        let unserved = || one_of(&format!("{field}.{part}"), &reference[part], &[served]);
+        causes.extend(required(reference, &field, part).or_else(unserved));
+    }
+}
+
+pub(crate) fn cached_resource(object: &Value, causes: &mut Vec<Cause>) {
+    let spec = &object["spec"];
+    causes.extend(required(spec, "spec", "resource"));
+    for (part, name) in ["group", "version", "resource"].map(|part| (part, text(&spec[part]))) {
+        let mut wrong = if part == "group" { hanse_cel::name::dns_subdomain(name) } else { dns_1035_label(name) };
+        let wrong = wrong.pop().filter(|_| !name.is_empty());
+        causes.extend(wrong.map(|why| Cause::invalid(format!("spec.{part}"), name, why)));
+    }
+    causes.extend(Selector::from_object(&spec["labelSelector"], "spec.labelSelector").err().into_iter().flatten());
+    identity(spec, causes);
+}
+
+/// As in kcp, the name of the export may be empty.
+pub(crate) fn cache_slice(object: &Value, causes: &mut Vec<Cause>) {
+    named_reference(&object["spec"]["clusterCachedResource"], "spec.clusterCachedResource", causes);
+    causes.extend(object["spec"]["export"].is_null().then(|| Cause::required("spec.export", "")));
+}
+
+pub(crate) fn cache_slice_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
+    for (part, kind) in [("clusterCachedResource", "ClusterCachedResource"), ("export", "APIExport")] {
+        causes.extend(same_reference(kind, &format!("spec.{part}"), &object["spec"][part], &old["spec"][part]));
+    }
+}
+
+fn identity(spec: &Value, causes: &mut Vec<Cause>) {
     if let Some(secret) = spec["identity"].get("secretRef") {
         causes.extend(
             ["name", "namespace"].into_iter().filter_map(|part| required(secret, "spec.identity.secretRef", part)),
@@ -77,7 +115,7 @@ pub(crate) fn export(object: &Value, causes: &mut Vec<Cause>) {
 
 pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
     let spec = &object["spec"];
-    export_reference(&spec["reference"]["export"], "spec.reference.export", causes);
+    named_reference(&spec["reference"]["export"], "spec.reference.export", causes);
     causes.extend(v1alpha1::refusal(object));
     causes.extend(one_of("spec.deletionPolicy", &spec["deletionPolicy"], &["Delete", "WaitForSuccessor"]));
     each(spec, "permissionClaims", &["resource", "group", "identityHash"], causes, |decision, field, causes| {
@@ -89,7 +127,8 @@ pub(crate) fn binding(object: &Value, causes: &mut Vec<Cause>) {
 }
 
 pub(crate) fn binding_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
-    causes.extend(same_export(
+    causes.extend(same_reference(
+        "APIExport",
         "spec.reference",
         &object["spec"]["reference"]["export"],
         &old["spec"]["reference"]["export"],
@@ -107,14 +146,14 @@ pub(crate) fn claim_warnings(object: &Value, _: Option<&Value>) -> Vec<String> {
 }
 
 pub(crate) fn slice(object: &Value, causes: &mut Vec<Cause>) {
-    export_reference(&object["spec"]["export"], "spec.export", causes);
+    named_reference(&object["spec"]["export"], "spec.export", causes);
 }
 
 pub(crate) fn slice_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
     // kcp writes the path into an export's own slice, so manifests have it. The write path checks where it leads.
     let (new, old) = (&object["spec"]["export"], &old["spec"]["export"]);
     let is_spelt_anew = new["name"] == old["name"] && [new, old].iter().any(|one| text(&one["path"]).is_empty());
-    causes.extend(same_export("spec.export", new, old).filter(|_| !is_spelt_anew));
+    causes.extend(same_reference("APIExport", "spec.export", new, old).filter(|_| !is_spelt_anew));
 }
 
 /// A Partition or a PartitionSet.
@@ -135,7 +174,7 @@ fn claim(claim: &Value, field: &str, causes: &mut Vec<Cause>) {
         claim_selector(selector, &format!("{field}.defaultSelector"), causes);
     }
     if let Some(export) = claim.get("export") {
-        export_reference(export, &format!("{field}.export"), causes);
+        named_reference(export, &format!("{field}.export"), causes);
     }
 }
 
@@ -147,16 +186,16 @@ fn claim_selector(selector: &Value, field: &str, causes: &mut Vec<Cause>) {
     }
 }
 
-fn export_reference(export: &Value, field: &str, causes: &mut Vec<Cause>) {
-    let name = text(&export["name"]);
+fn named_reference(reference: &Value, field: &str, causes: &mut Vec<Cause>) {
+    let name = text(&reference["name"]);
     let invalid =
         || hanse_cel::name::dns_subdomain(name).pop().map(|why| Cause::invalid(format!("{field}.name"), name, why));
-    causes.extend(required(export, field, "name").or_else(invalid));
+    causes.extend(required(reference, field, "name").or_else(invalid));
 }
 
-fn same_export(field: &str, new: &Value, old: &Value) -> Option<Cause> {
+fn same_reference(kind: &str, field: &str, new: &Value, old: &Value) -> Option<Cause> {
     let differs = ["path", "name"].iter().any(|part| text(&new[part]) != text(&old[part]));
-    differs.then(|| Cause::invalid_value(field, Some(new), "APIExport reference must not be changed"))
+    differs.then(|| Cause::invalid_value(field, Some(new), format!("{kind} reference must not be changed")))
 }
 
 fn schema_name(field: &str, name: &str, (group, plural): (&str, &str)) -> Option<Cause> {

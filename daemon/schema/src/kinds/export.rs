@@ -2,15 +2,15 @@
 
 use super::kcp::plain_kind;
 use super::{NO_RULES, column, date, name};
-use crate::export::{GROUP, condition, validate};
+use crate::export::{CACHE_GROUP, GROUP, condition, validate};
 use crate::field::TypeDescriptor;
 use crate::kind::{Cell, Column, Kind, Rules};
-use crate::types::{api_binding, api_export, api_schema, apis_v1alpha1, topology};
+use crate::types::{api_binding, api_export, api_schema, apis_v1alpha1, cache, topology};
 
 const TOPOLOGY: &str = "topology.kcp.io";
 
 /// Returns all these kinds. For a kind with two versions, the storage version comes first.
-pub(super) fn all() -> [Kind; 9] {
+pub(super) fn all() -> [Kind; 11] {
     let text = |name, about, path| column(name, about, Cell::OptionalText(path));
     let owner = Cell::Made(|partition, _| partition["metadata"]["ownerReferences"][0]["name"].clone());
     [
@@ -52,6 +52,24 @@ pub(super) fn all() -> [Kind; 9] {
             ],
             rules: &Rules { validate: validate::partition, ..NO_RULES },
             ..plain_kind(TOPOLOGY, &topology::PARTITION_SET)
+        },
+        Kind {
+            columns: vec![
+                name(),
+                text("ClusterCachedResource", "The cached resource.", &["spec", "clusterCachedResource", "name"]),
+                date(),
+            ],
+            rules: &Rules {
+                validate: validate::cache_slice,
+                validate_update: validate::cache_slice_update,
+                ..NO_RULES
+            },
+            ..plain_kind(CACHE_GROUP, &cache::ENDPOINT_SLICE)
+        },
+        Kind {
+            columns: vec![name(), text("Resource", "The replicated resource.", &["spec", "resource"]), date()],
+            rules: &Rules { validate: validate::cached_resource, ..NO_RULES },
+            ..plain_kind(CACHE_GROUP, &cache::CACHED_RESOURCE)
         },
     ]
 }

@@ -110,7 +110,7 @@ fn the_operations_agree_with_the_published_openapi() {
 
 #[test]
 fn clients_find_what_they_look_for() {
-    assert_eq!(group_versions(KINDS.iter()).len(), PUBLISHED.len() + 9);
+    assert_eq!(group_versions(KINDS.iter()).len(), PUBLISHED.len() + 10);
     assert!(document(&KINDS, "apps", "v1").is_none());
     for kind in KINDS.iter().filter(|kind| !kind.is_review()) {
         let document = document(&KINDS, &kind.group, &kind.version).unwrap();

@@ -1,6 +1,6 @@
 //! `APIExport` of `apis.kcp.io/v1alpha2`.
 
-use crate::field::{FieldKind, JsonType, List, Presence, TypeDescriptor, field};
+use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::kcp::CONDITION;
 use crate::types::meta::{LABEL_SELECTOR_REQUIREMENT, OBJECT_META};
 
@@ -78,10 +78,36 @@ static RESOURCE_SCHEMA_STORAGE: TypeDescriptor = TypeDescriptor {
         field("crd", FieldKind::Object(&MARKER), Presence::Optional, "as custom resources"),
         field(
             "virtual",
-            FieldKind::Json(JsonType::Extension),
+            FieldKind::Object(&VIRTUAL_STORAGE),
             Presence::Optional,
-            "by another server; Hanse refuses it",
+            "in a cached resource, which consumers only read",
         ),
+    ],
+};
+
+static VIRTUAL_STORAGE: TypeDescriptor = TypeDescriptor {
+    name: "ResourceSchemaStorageVirtual",
+    package: "io.kcp.apis.v1alpha2",
+    go_package: "v1alpha2",
+    doc: "a cached resource",
+    atomic: false,
+    fields: &[
+        field("reference", FieldKind::Object(&SLICE_REFERENCE), Presence::Optional, "the slice that leads to it")
+            .required(),
+        field("identityHash", FieldKind::String, Presence::Optional, "its status.identityHash").required(),
+    ],
+};
+
+static SLICE_REFERENCE: TypeDescriptor = TypeDescriptor {
+    name: "TypedLocalObjectReference",
+    package: "io.kcp.apis.v1alpha2",
+    go_package: "v1alpha2",
+    doc: "an endpoint slice of this workspace",
+    atomic: false,
+    fields: &[
+        field("apiGroup", FieldKind::String, Presence::Optional, "cache.kcp.io"),
+        field("kind", FieldKind::String, Presence::Optional, "ClusterCachedResourceEndpointSlice").required(),
+        field("name", FieldKind::String, Presence::Optional, "its name").required(),
     ],
 };
 

@@ -223,7 +223,7 @@ static API_EXPORT_ENDPOINT_SLICE_SPEC: TypeDescriptor = TypeDescriptor {
     ],
 };
 
-static API_EXPORT_ENDPOINT_SLICE_STATUS: TypeDescriptor = TypeDescriptor {
+pub(super) static API_EXPORT_ENDPOINT_SLICE_STATUS: TypeDescriptor = TypeDescriptor {
     name: "APIExportEndpointSliceStatus",
     package: "io.kcp.apis.v1alpha1",
     go_package: "v1alpha1",

@@ -6,12 +6,13 @@ use hanse_schema::cause::aggregate;
 use hanse_schema::convert::from_stored;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
-use hanse_store::key::{Key, Scope};
+use hanse_store::key::Scope;
 use hanse_store::state::State;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::attributes::Attributes;
+use hanse_api_export::cache::source::CacheSource;
 use hanse_api_http::memory::{reserve_call, tree_bytes};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::ServedKind;
@@ -169,7 +170,13 @@ async fn stored(
 ) -> Result<Vec<Value>, Failure> {
     let (kind, cluster) = (&found.kind, &attributes.origin.cluster);
     let namespace = reference.namespace(kind.namespaced, attributes)?;
-    let resource = kind.storage_name();
+    let scope = match CacheSource::of_kind(attributes.context.services, state, found)? {
+        Some(source) => source.entries,
+        None => {
+            let namespace = kind.namespaced.then(|| namespace.to_owned());
+            Scope { resource: kind.storage_name(), cluster: Some(cluster.clone()), namespace }
+        }
+    };
     let mut objects = Vec::new();
     match &reference.selector {
         None if reference.name.is_empty() => return Err("one of name or selector must be provided".to_owned().into()),
@@ -177,13 +184,10 @@ async fn stored(
             return Err("paramRef.name and paramRef.selector are mutually exclusive".to_owned().into());
         }
         None => {
-            let key = Key::new(&resource, cluster, namespace, &reference.name).ok();
-            objects.extend(key.and_then(|key| state.get(&key)).map(Arc::clone));
+            objects.extend(scope.key(&reference.name).and_then(|key| state.get(&key)).map(Arc::clone));
         }
         Some(selector) => {
             let selector = selector.as_ref().map_err(String::clone)?;
-            let namespace = kind.namespaced.then(|| namespace.to_owned());
-            let scope = Scope { resource, cluster: Some(cluster.clone()), namespace };
             let chosen = state.list(&scope, None).map(|(_, object)| object).filter(|object| {
                 let labels = object.labels();
                 selector.matches_with(|key| labels.iter().find(|(own, _)| **own == *key).map(|(_, value)| &**value))

@@ -155,7 +155,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 2;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "4E4AC4053FDFF26759B2E46F4FDD996D14AF05A0ACD9AAECB4A40D1E6D7384B5";
+const BUILT_IN_DIGEST: &str = "8264443DED2CECFAB519873AA865CC012550ADB5134740EDA9B006FB39B4B9CA";
 
 #[cfg(test)]
 mod tests {

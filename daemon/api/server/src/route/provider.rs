@@ -22,8 +22,8 @@ use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
-use hanse_api_export::offer::Offer;
-use hanse_api_export::{claims, crd, maximum};
+use hanse_api_export::offer::{Offer, Resource};
+use hanse_api_export::{cache, claims, crd, maximum};
 use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::federation::{ForwardedRequest, Purpose, envelope};
 use hanse_api_http::request::{ExportName, RequestKind, ResourcePath, Verb};
@@ -47,6 +47,8 @@ pub(crate) enum ProviderTarget {
 /// A user who has the request's verb on `apiexports/content`.
 pub(super) struct Provider {
     export: ExportName,
+    /// In the virtual workspace of a cached resource: its endpoint slice. No other resource is served there.
+    slice: Option<String>,
     user: Arc<User>,
     /// Whether the user's PUT or server-side apply may create objects.
     creates: bool,
@@ -59,8 +61,21 @@ impl Provider {
         authenticated: &AuthenticatedRequest<'_>,
         desired: Option<&User>,
     ) -> Result<Self, ApiError> {
-        let export @ (cluster, name) = authenticated.request.export.as_ref().ok_or(ApiError::NoSuchPath)?;
+        let (cluster, name) = authenticated.request.export.as_ref().ok_or(ApiError::NoSuchPath)?;
         let (asked, sender) = (Action::of(&authenticated.request), &authenticated.user);
+        let slice = Some(name.clone()).filter(|_| authenticated.request.is_for_cache);
+        let name = &match &slice {
+            None => name.clone(),
+            Some(_) if !matches!(asked.verb, "get" | "list" | "watch") => {
+                return Err(asked.refused(&sender.name, &format!("{DENIED}: a cached resource is read-only")));
+            }
+            // Without a slice, a stranger gets the same refusal as with one.
+            Some(slice) => {
+                let state = services.federation.local().read_linearizable().await?;
+                cache::source::export_of_slice(&state, cluster, slice).unwrap_or_default()
+            }
+        };
+        let export = (cluster.clone(), name.clone());
         let content = |verb| Action { subresource: "content", ..Action::new(verb, GROUP, "apiexports", name) };
         let decide = |rights: &Rights<'_>| {
             let user = desired.map_or_else(
@@ -70,7 +85,12 @@ impl Provider {
             let [may, creates] =
                 [asked.verb, "create"].map(|verb| Rights::of(&user, rights.policy).grant(&content(verb)));
             match may {
-                true => rights.expect_active(&asked).map(|()| Self { export: export.clone(), user, creates }),
+                true => rights.expect_active(&asked).map(|()| Self {
+                    export: export.clone(),
+                    slice: slice.clone(),
+                    user,
+                    creates,
+                }),
                 false => Err(asked.refused(
                     &user.name,
                     &format!("{DENIED}: it takes this verb on apiexports/content beside the export"),
@@ -150,7 +170,7 @@ impl Provider {
         if consumer.is_some() && bindings.is_empty() {
             return Err(refused("the workspace does not bind the export"));
         }
-        let scope = Scope { services, state: &state, offer: &offer, consumer, bindings };
+        let scope = Scope { services, state: &state, offer: &offer, consumer, bindings, slice: self.slice.as_deref() };
         let path = match &authenticated.request.kind {
             RequestKind::Resource(path) => path,
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => {
@@ -190,12 +210,17 @@ struct Scope<'a> {
     consumer: Option<&'a ClusterId>,
     /// The consumer's bindings of the export.
     bindings: Vec<&'a Binding>,
+    /// As [`Provider::slice`].
+    slice: Option<&'a str>,
 }
 
 impl Scope<'_> {
     /// The kind at a path, the provider's access to it, and the label selector for collection requests.
     fn resource(&self, path: &ResourcePath) -> Option<(ServedKind, Claim, Option<String>)> {
         let (resource, id) = ((&*path.group, &*path.resource), self.offer.id());
+        if self.slice.is_some() && !self.of_slice().any(|own| (own.group, own.plural) == resource) {
+            return None;
+        }
         let built_in = || by_plural(&path.group, &path.version, &path.resource).map(ServedKind::built_in);
         if resource == (GROUP, "apibindings") {
             let (claim, requirement) = self.on_bindings(path)?;
@@ -225,7 +250,12 @@ impl Scope<'_> {
         } else {
             built_in()
         };
-        Some((found?, claim, requirement))
+        Some((found.filter(|found| !found.kind.is_cached())?, claim, requirement))
+    }
+
+    /// The resources that come from the request's slice.
+    fn of_slice(&self) -> impl Iterator<Item = Resource<'_>> {
+        self.offer.resources().filter(|resource| resource.cache.is_some_and(|cache| Some(cache.slice) == self.slice))
     }
 
     /// The warning for a built-in resource that is missing only because the export does not claim it.
@@ -233,7 +263,8 @@ impl Scope<'_> {
         let resource = (&*path.group, &*path.resource);
         let is_unclaimed = claimable(resource).is_some() && self.offer.claim_on(resource).is_none();
         let name = qualified(resource.0, resource.1);
-        is_unclaimed.then(|| format!("the export does not claim {name}: add it to `hanse api publish --claim`"))
+        (is_unclaimed && self.slice.is_none())
+            .then(|| format!("the export does not claim {name}: add it to `hanse api publish --claim`"))
     }
 
     /// The export's claim on the resource at a path: its storage name, the access that it grants, and the label
@@ -332,6 +363,10 @@ impl Scope<'_> {
     }
 
     fn catalogue(&self) -> Result<(Arc<Catalogue>, Schemas), ApiError> {
+        if self.slice.is_some() {
+            let keys: Vec<Key> = self.of_slice().map(|resource| resource.key).collect();
+            return self.services.crds.catalogue_of(self.state, &keys, None, Some(&[]));
+        }
         let mut keys: Vec<Key> = match self.consumer {
             Some(_) => self.bindings.iter().flat_map(|binding| binding.crds()).collect(),
             None => self.offer.resources().map(|resource| resource.key).chain(self.former()).collect(),

@@ -3,6 +3,7 @@
 mod binding;
 mod bound_schemas;
 mod budgets;
+mod caches;
 mod claims;
 mod copies;
 mod costs;
@@ -126,7 +127,8 @@ impl Region {
     async fn reconcile(&self) {
         let mut reconciler = self.reconciler.lock().await;
         for _ in 0..50 {
-            if reconciler.step().await.unwrap() {
+            let are_cached = self.caches.lock().await.step().await.unwrap();
+            if reconciler.step().await.unwrap() && are_cached {
                 return;
             }
         }

@@ -12,6 +12,7 @@ use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_egress::HttpsEgress;
 use hanse_api_egress::address::AddressRules;
+use hanse_api_export::cache::reconciler::CacheReconciler;
 use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::{
@@ -153,6 +154,7 @@ pub(crate) struct Region {
     pub(crate) home: Arc<MemoryHome>,
     pub(crate) gate: Arc<Gate>,
     pub(crate) reconciler: tokio::sync::Mutex<ExportReconciler>,
+    pub(crate) caches: tokio::sync::Mutex<CacheReconciler>,
     pub(crate) link: Arc<Link>,
     pub(crate) clock: Arc<TestClock>,
 }
@@ -373,7 +375,15 @@ fn one(
     };
     let clock = Arc::new(TestClock(AtomicU64::new(NOW_MS)));
     let api = Api::new(config, Arc::clone(&link) as Arc<dyn Federation>, Arc::clone(&clock) as Arc<dyn Clock>, random);
-    Region { reconciler: api.export_reconciler().into(), api, home, gate, link, clock }
+    Region {
+        reconciler: api.export_reconciler().into(),
+        caches: api.cache_reconciler().into(),
+        api,
+        home,
+        gate,
+        link,
+        clock,
+    }
 }
 
 /// Brings every region's documents to all others.

@@ -18,8 +18,9 @@ use hanse_store::transit::{Phase, Transit, scope};
 use hanse_store::txn::{Outcome, Refusal};
 use serde_json::{Value, json};
 
-use crate::handover::profile::{Settings, format_of};
+use crate::handover::profile::Settings;
 use crate::{merge, survival};
+use hanse_api_kinds::shard::format_of;
 
 /// Begins the move of a workspace whose home is this group, and returns warnings without waiting for its end. No effect
 /// if the workspace is in that region, or on its way there.

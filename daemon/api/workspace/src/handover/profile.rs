@@ -85,15 +85,6 @@ pub(crate) fn raisings() -> Scope {
     record::scope(RAISED)
 }
 
-/// The format that a region writes; 0 if its Shard does not tell, as that of an older version.
-pub(super) fn format_of(state: &State, group: &GroupId) -> u8 {
-    if group == state.group() {
-        return state.format();
-    }
-    let told = shard::get(state, group.as_str()).and_then(|shard| metadata::annotation(&shard, FORMAT)?.parse().ok());
-    told.unwrap_or(0)
-}
-
 /// Writes the format and the settings of the group's own region into its Shard.
 pub(crate) fn describe_own(own: &mut Value, state: &State, settings: Option<&Settings>) {
     set_annotation(own, FORMAT, &state.format().to_string());

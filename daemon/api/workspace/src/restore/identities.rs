@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use hanse_api_kinds::permission_claim::identity_hash;
 use hanse_api_publication::excerpt::EXPORTS;
 use hanse_base::id::ClusterId;
-use hanse_schema::export::BINDINGS;
+use hanse_schema::export::{BINDINGS, CACHED_RESOURCES};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use serde_json::Value;
@@ -31,7 +31,7 @@ impl Identities {
     /// Looks at one object of the backup.
     pub fn note(&mut self, key: &Key, bytes: &[u8]) {
         let is_key = key.resource() == "secrets" && key.namespace() == "kcp-system";
-        if !is_key && ![EXPORTS, BINDINGS].contains(&key.resource()) {
+        if !is_key && ![EXPORTS, BINDINGS, CACHED_RESOURCES].contains(&key.resource()) {
             return;
         }
         let object: Value = hanse_schema::json::parse(bytes).unwrap_or_default();

@@ -17,7 +17,7 @@ async fn limit(all: &[Region], bytes: &str) {
 }
 
 /// Lets the time of a retry pass.
-async fn later(all: &[Region]) {
+pub(super) async fn later(all: &[Region]) {
     tokio::time::advance(Duration::from_secs(2)).await;
     rest(all).await;
 }
@@ -28,7 +28,7 @@ fn large(prefix: &str, kind: &str, bytes: usize) -> Value {
     large
 }
 
-fn message<'a>(object: &'a Value, kind: &str) -> &'a str {
+pub(super) fn message<'a>(object: &'a Value, kind: &str) -> &'a str {
     condition(object, kind)["message"].as_str().unwrap_or_default()
 }
 
