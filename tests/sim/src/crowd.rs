@@ -31,6 +31,7 @@ pub struct Crowd {
     stretches: Vec<Arc<Mutex<Vec<Stretch>>>>,
     made: Arc<Mutex<Made>>,
     published: Arc<Mutex<Published>>,
+    cached: Arc<Mutex<Published>>,
     verbs: Arc<Mutex<BTreeMap<&'static str, u64>>>,
 }
 
@@ -39,7 +40,11 @@ impl Crowd {
     #[must_use]
     pub fn start(world: &World, stop: &watch::Sender<bool>, dice: &mut Dice) -> Self {
         let published = Published { served: vec![Vec::new(); world.plan.regions.len()], ..Published::default() };
-        let mut crowd = Self { published: Arc::new(published.into()), ..Self::default() };
+        let mut crowd = Self {
+            cached: Arc::new(published.clone().into()),
+            published: Arc::new(published.into()),
+            ..Self::default()
+        };
         for _region in &world.plan.regions {
             crowd.stores.push(History::default());
             crowd.sent.push(Arc::default());
@@ -85,10 +90,13 @@ impl Crowd {
         }
     }
 
-    /// The count of each outcome of the writes against budgets.
+    /// The count of each outcome of the writes against budgets, and of the reads of the cached resource.
     #[must_use]
     pub fn verbs(&self) -> BTreeMap<&'static str, u64> {
-        self.verbs.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let mut verbs = self.verbs.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let reads = self.cached().served.concat().len() as u64;
+        verbs.extend((reads > 0).then_some(("read a cached object", reads)));
+        verbs
     }
 
     /// Starts the clients of one region.
@@ -123,12 +131,25 @@ impl Crowd {
         if plan.exports && region == 0 {
             world.client(client().provide());
         }
+        let mut client = || exports::Client { permit: permit(), published: Arc::clone(&self.cached) };
+        if plan.exports {
+            world.client(client().consume_cached(region));
+        }
+        if plan.exports && region == 0 {
+            world.client(client().provide_cached());
+        }
     }
 
     /// The responses that the provider and its consumers received.
     #[must_use]
     pub fn published(&self) -> Published {
         self.published.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// As [`Crowd::published`], for the cached resource.
+    #[must_use]
+    pub fn cached(&self) -> Published {
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns all operations on objects.

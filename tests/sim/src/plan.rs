@@ -67,7 +67,7 @@ pub struct Plan {
     pub watchers: usize,
     /// Clients of each region's API that create and move workspaces.
     pub movers: usize,
-    /// Whether there is an export, with a consumer in each region.
+    /// Whether there are an export and a cached resource, with consumers in each region.
     pub exports: bool,
     /// The share of machines, per million, that start with a version that reads only the previous format.
     pub older_per_million: u64,

@@ -181,7 +181,8 @@ impl Simulation {
         let made = self.crowd.made();
         let mut converged = Ok(());
         for _try in 0..CONVERGENCE_TRIES {
-            converged = trees(&self.world.forests()?, &made).and_then(|()| self.crowd.published().check());
+            converged = trees(&self.world.forests()?, &made).and_then(|()| self.crowd.published().check("schema"));
+            converged = converged.and_then(|()| self.crowd.cached().check("cached object"));
             converged = self.world.observer.owners(Owners::at_rest).and(converged);
             if converged.is_ok() {
                 break;

@@ -12,9 +12,9 @@ fn shape() -> Shape {
     Shape { chaos: Duration::from_secs(6), tenants: Some(false), ..Shape::default() }
 }
 
-/// Runs the seeds, and returns the sum of their `served`.
-fn keep_all_promises(seeds: RangeInclusive<u64>) -> usize {
-    let mut served = 0;
+/// Runs the seeds, and returns the sum of their `served`, and whether a consumer has read a cached object.
+fn keep_all_promises(seeds: RangeInclusive<u64>) -> (usize, bool) {
+    let (mut served, mut has_cache) = (0, false);
     for seed in seeds {
         let report = run(seed, &shape(), 0).expect("the simulation starts");
         assert_eq!(
@@ -23,8 +23,9 @@ fn keep_all_promises(seeds: RangeInclusive<u64>) -> usize {
         );
         assert!(report.acknowledged > 0, "seed {seed} shows something");
         served += report.served;
+        has_cache |= report.verbs.contains_key("read a cached object");
     }
-    served
+    (served, has_cache)
 }
 
 #[test]
@@ -35,7 +36,9 @@ fn the_first_seeds_break_no_promise() {
 #[test]
 #[ignore = "slow: eight runs"]
 fn no_seed_breaks_a_promise() {
-    assert!(keep_all_promises(5..=12) > 0, "some seed binds an export");
+    let (served, has_cache) = keep_all_promises(5..=12);
+    assert!(served > 0, "some seed binds an export");
+    assert!(has_cache, "some seed reads a cached resource");
 }
 
 #[test]

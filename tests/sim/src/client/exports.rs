@@ -1,5 +1,9 @@
 //! A provider in `root` that keeps changing its APIExport, and consumers that bind, use and unbind it. Each schema
 //! gives new objects its own number as a default, so an object shows which schema served it.
+//!
+//! Further clients do the same with a cached resource, whose one object has the number.
+
+mod cached;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -51,21 +55,13 @@ impl Client {
 
     /// Uses the export in a workspace of its region, until it has received the stop signal and seen the last schema.
     pub async fn consume(mut self, region: usize) {
-        let location = json!({"selector": {"matchLabels": {"region": region_name(region).to_string()}}});
-        let workspace = json!({"metadata": {"generateName": "consumer-"}, "spec": {"location": location}});
         let binding = json!({"metadata": {"name": "boats"}, "spec": {"reference": {"export": {"path": "root", "name": "boats"}}}});
         let boat = json!({"apiVersion": "sea.example.com/v1", "kind": "Boat", "metadata": {"generateName": "b"}});
         let mut place = None;
         while !self.permit.is_over() || !self.published().has_arrived(region) {
             self.pause(400).await;
             let Some(place) = &place else {
-                let made = self
-                    .permit
-                    .ask("POST", "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned(), &workspace)
-                    .await;
-                place = made
-                    .ok()
-                    .and_then(|(_, body)| Some(format!("/clusters/{}", json_of(&body)["spec"]["cluster"].as_str()?)));
+                place = self.create_workspace(region).await;
                 continue;
             };
             match self.permit.ask("POST", format!("{place}/apis/sea.example.com/v1/boats"), &boat).await {
@@ -80,6 +76,15 @@ impl Client {
                 drop(self.permit.ask("DELETE", format!("{place}/{APIS}/apibindings/boats"), &Value::Null).await);
             }
         }
+    }
+
+    /// Returns the path of a new workspace in the region.
+    async fn create_workspace(&mut self, region: usize) -> Option<String> {
+        let location = json!({"selector": {"matchLabels": {"region": region_name(region).to_string()}}});
+        let workspace = json!({"metadata": {"generateName": "consumer-"}, "spec": {"location": location}});
+        let target = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces".to_owned();
+        let (_, body) = self.permit.ask("POST", target, &workspace).await.ok()?;
+        Some(format!("/clusters/{}", json_of(&body)["spec"]["cluster"].as_str()?))
     }
 
     async fn pause(&mut self, ms_max: u64) {

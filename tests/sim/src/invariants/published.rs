@@ -1,5 +1,5 @@
 //! Consumers are served the schemas that the provider published: never one that it has not sent, never an older one
-//! after a newer one, and eventually the last one.
+//! after a newer one, and eventually the last one. The same holds for the versions of a cached object.
 
 use crate::invariants::{Broken, broken};
 
@@ -21,18 +21,18 @@ impl Published {
         self.served[region].last().map_or(0, |(schema, _)| *schema) >= self.acknowledged
     }
 
-    /// Compares the served schemas with the published ones.
+    /// Compares the served schemas with the published ones. `what` names them in the report.
     ///
     /// # Errors
     /// A region served an unsent schema, went back to an older one, or never served the last one.
-    pub fn check(&self) -> Result<(), Broken> {
+    pub fn check(&self, what: &str) -> Result<(), Broken> {
         for (region, served) in self.served.iter().enumerate() {
             let is_sent = served.iter().all(|(schema, sent)| (1..=*sent).contains(schema));
             if !is_sent || !served.is_sorted_by_key(|(schema, _)| schema) || !self.has_arrived(region) {
                 return broken(
                     "published",
                     format!(
-                        "schema {} is published; region {region} served (schema, sent) {served:?}",
+                        "{what} {} is published; region {region} served (number, sent) {served:?}",
                         self.acknowledged
                     ),
                 );
@@ -54,7 +54,7 @@ mod tests {
             (vec![(2, 2), (1, 2), (2, 2)], false),
             (vec![(1, 2)], false),
         ] {
-            assert_eq!(Published { sent: 2, acknowledged: 2, served: vec![served] }.check().is_ok(), holds);
+            assert_eq!(Published { sent: 2, acknowledged: 2, served: vec![served] }.check("schema").is_ok(), holds);
         }
     }
 }
