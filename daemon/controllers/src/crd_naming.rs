@@ -1,5 +1,5 @@
-//! CRD naming: a CustomResourceDefinition with a name conflict gets the name once the other CRD is deleted or changes
-//! its names.
+//! CRD naming: a CustomResourceDefinition with a name conflict gets the name once the CRD or the APIBinding that holds it
+//! is deleted or changes its names.
 //!
 //! [`hanse_schema::crd::status`] assigns the names, as it does in the transaction that writes a CRD.
 
@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::crd::status;
+use hanse_schema::export::BINDINGS;
 use hanse_schema::time::{Moment, Precision};
+use hanse_schema::value::text;
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
 use hanse_store::index::{NewestIndex, ScopeIndex};
@@ -20,7 +22,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::object::{contains, draft, parse};
-use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
+use crate::reference::{CUSTOM_RESOURCE_DEFINITIONS, bound_crds};
 use crate::task::{Now, Step, Task};
 
 /// The maximum number of logical clusters whose index is kept.
@@ -69,6 +71,13 @@ impl Names {
         }
         found
     }
+}
+
+/// Whether the event of an APIBinding may have released a name.
+pub(crate) fn may_unbind(event: &Event) -> bool {
+    let bound = |binding: &Object| parse(&binding.bytes()).pointer("/status/boundResources").cloned();
+    event.kind == EventKind::Deleted
+        || event.previous.as_ref().is_some_and(|before| bound(before) != bound(&event.object))
 }
 
 /// The scope of the CRDs of a key's logical cluster.
@@ -125,18 +134,23 @@ pub(crate) fn step(state: &State, names: &mut Names, key: &Key, task: &Task, now
     let before = crd.clone();
     let holders = names.find(state, key, HOLDS, &crd["spec"]["names"]);
     let others = holders.iter().filter(|other| *other != key).filter_map(|other| state.get(other));
-    let others: Vec<Value> = others.map(|other| partial(other)).collect();
+    let mut others: Vec<Value> = others.map(|other| partial(other)).collect();
+    let group = &crd["spec"]["group"];
+    for bound in bound_crds(state, &key.cluster(), text(group)) {
+        // A binding holds its plural also while the group lacks its bound CRD.
+        let names = json!({"plural": bound.namespace().split(['.', ':']).next()});
+        let lacking = || json!({"spec": {"group": group}, "status": {"acceptedNames": names}});
+        others.push(state.get(&bound).map_or_else(lacking, |other| partial(other)));
+    }
     let time = Moment::from_unix_ms(now.wall_ms).format(Precision::Seconds);
     status::update(&mut crd, &others, &time);
     if crd == before {
         return Step::Gone;
     }
     let mut batch = task.batch();
-    batch.require(Precondition::ResourceUnchanged {
-        cluster: key.cluster(),
-        resource: CUSTOM_RESOURCE_DEFINITIONS.to_owned(),
-        since: state.revision(),
-    });
+    for resource in [CUSTOM_RESOURCE_DEFINITIONS, BINDINGS].map(str::to_owned) {
+        batch.require(Precondition::ResourceUnchanged { cluster: key.cluster(), resource, since: state.revision() });
+    }
     batch.replace(key, object, draft(&crd));
     Step::Submit(batch.into_txn(now.wall_ms))
 }
@@ -194,6 +208,21 @@ mod tests {
         group.delete(&key("ones"));
         group.settle();
         assert!(established(&group));
+    }
+
+    #[test]
+    fn a_name_that_a_binding_holds_is_free_when_the_binding_is_gone() {
+        for (plural, kind) in [("things", "Other"), ("others", "Thing")] {
+            let mut group = Group::new();
+            let binding = group.bind_things(&json!({}));
+            group.put(&key(plural), &crd(plural, kind, &[crd("things", "Thing", &[])]));
+            // A new leader looks at every CRD with a conflict.
+            group.settle();
+            assert!(!status::is_true(&group.get(&key(plural)).unwrap(), status::ESTABLISHED), "{plural}");
+            group.delete(&binding);
+            group.settle();
+            assert!(status::is_true(&group.get(&key(plural)).unwrap(), status::ESTABLISHED), "{plural}");
+        }
     }
 
     /// The reads for passing one kind on, among this many held kinds that each have a CRD waiting.

@@ -6,9 +6,11 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::crd::status::ESTABLISHED;
 use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::kinds;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND};
+use hanse_schema::value::items;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -23,6 +25,21 @@ pub(crate) const CUSTOM_RESOURCE_DEFINITIONS: &str = "customresourcedefinitions.
 /// The scope that holds the instances of a CRD.
 pub(crate) fn instances(key: &Key) -> Scope {
     Scope { resource: key.name().to_owned(), cluster: Some(key.cluster()), namespace: None }
+}
+
+/// The keys of the bound CRDs that a logical cluster's bindings serve in an API group.
+pub(crate) fn bound_crds(state: &State, cluster: &ClusterId, group: &str) -> Vec<Key> {
+    let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
+    let mut keys = Vec::new();
+    for (_, binding) in state.list(&scope, None).filter(|(_, binding)| group.is_empty() || binding.contains_word(group))
+    {
+        let binding = parse(&binding.bytes());
+        let of_group = export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
+        keys.extend(of_group.filter_map(|(storage, _)| {
+            Key::new(BOUND_CRDS, &ClusterId::new(BOUND_CLUSTER).ok()?, &storage, &export::bound_export(&binding)).ok()
+        }));
+    }
+    keys
 }
 
 /// One entry of `metadata.ownerReferences`.
@@ -179,18 +196,10 @@ impl Crds {
         version: &str,
         kind: &str,
     ) -> Option<(String, bool)> {
-        let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
-        let place = ClusterId::new(BOUND_CLUSTER).ok()?;
-        state.list(&scope, None).find_map(|(_, binding)| {
-            let binding = parse(&binding.bytes());
-            let mut of_group =
-                export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
-            of_group.find_map(|(storage, _)| {
-                let key = Key::new(BOUND_CRDS, &place, &storage, &export::bound_export(&binding)).ok()?;
-                // A cached owner is not stored here, so its absence tells nothing.
-                state.get(&key).filter(|crd| crd.label(export::CACHED).is_none())?;
-                Some((storage, self.of(state, &key, version, kind)?.1))
-            })
+        bound_crds(state, cluster, group).into_iter().find_map(|key| {
+            // A cached owner is not stored here, so its absence tells nothing.
+            state.get(&key).filter(|crd| crd.label(export::CACHED).is_none())?;
+            Some((key.namespace().to_owned(), self.of(state, &key, version, kind)?.1))
         })
     }
 
@@ -205,7 +214,11 @@ impl Crds {
             self.known.insert(key.clone(), (object.revision(), read));
         }
         let (_, crd) = self.known.get(key)?;
-        let spec = &crd.as_ref()?.spec;
+        let Crd { spec, status } = crd.as_ref()?;
+        // Another definition may serve the kind, and have the owner.
+        if items(&status["conditions"]).iter().any(|own| own["type"] == ESTABLISHED && own["status"] == "False") {
+            return None;
+        }
         let serves = spec.versions.iter().any(|other| other.served && other.name == version);
         (serves && spec.names.kind == kind).then(|| (key.name().to_owned(), spec.scope == "Namespaced"))
     }
@@ -215,6 +228,8 @@ impl Crds {
 #[derive(Debug, Deserialize)]
 struct Crd {
     spec: Spec,
+    #[serde(default)]
+    status: Value,
 }
 
 /// The needed fields of a CRD's `spec`.

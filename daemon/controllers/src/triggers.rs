@@ -99,6 +99,11 @@ impl Triggers {
         if key.resource() == CUSTOM_RESOURCE_DEFINITIONS {
             items.extend(ending(state, key));
             self.rivals(state, event, items);
+        } else if key.resource() == BINDINGS {
+            let mut refused = self.refused.range::<Key, _>(crd_naming::crds_beside(key).range()).peekable();
+            if refused.peek().is_some() && crd_naming::may_unbind(event) {
+                items.extend(refused.cloned().map(Item::CrdNaming));
+            }
         } else if !self.ending.is_empty()
             && let Ok(crd) = Key::new(CUSTOM_RESOURCE_DEFINITIONS, &key.cluster(), "", key.resource())
             && self.ending.contains(&crd)

@@ -14,6 +14,8 @@ use hanse_schema::crd::status;
 use hanse_schema::export::{BINDINGS, BOUND_CRDS};
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
+use hanse_schema::value::text;
+use hanse_store::format::WITH_WAITING_CRDS;
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
@@ -157,13 +159,13 @@ impl CrdCache {
         })
     }
 
-    /// The key of a resource's CRD, local or bound. No resource has both.
+    /// The key of a resource's CRD, bound or local. A local CRD beside a bound one is not established.
     pub fn key(&self, state: &State, cluster: &ClusterId, (group, plural): (&str, &str)) -> Option<Key> {
-        crd_of(cluster, group, plural).filter(|key| state.get(key).is_some()).or_else(|| {
-            let (resource, bindings) = (qualified(group, plural), self.bindings(state, cluster));
-            let binding = bindings.serving(&resource)?;
-            crd_key(binding.storage(&resource)?, &binding.export)
-        })
+        let (resource, bindings) = (qualified(group, plural), self.bindings(state, cluster));
+        match bindings.serving(&resource) {
+            Some(binding) => crd_key(binding.storage(&resource)?, &binding.export),
+            None => crd_of(cluster, group, plural).filter(|key| state.get(key).is_some()),
+        }
     }
 
     /// Finds a served kind, built-in or custom, by group, version and kind name.
@@ -385,7 +387,7 @@ impl CrdCache {
     /// Does nothing for other kinds.
     ///
     /// # Errors
-    /// 503: the linearizable read of the other CRDs failed. 403: an APIBinding already binds the resource.
+    /// 503: the linearizable read of the other CRDs failed. 403, in an older format: an APIBinding binds the resource.
     pub async fn compute_status(
         &self,
         home: &dyn Home,
@@ -399,16 +401,20 @@ impl CrdCache {
         let state = home.read_linearizable().await?;
         let own = metadata::name(crd).to_owned();
         let group = crd["spec"]["group"].as_str().unwrap_or_default().to_owned();
-        if let Some(binding) = self.bindings(&state, cluster).serving(&own) {
-            let why = format!("cannot create because resource is bound by APIBinding {}", json!(binding.name));
+        // A binding holds its plural also while the group lacks its bound CRD.
+        let plural = &crd["spec"]["names"]["plural"];
+        let is_bound = self.bindings(&state, cluster).serving(&qualified(&group, text(plural))).is_some();
+        if is_bound && state.format() < WITH_WAITING_CRDS {
+            let why = "cannot create because resource is bound by an APIBinding";
             return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
         }
+        let bound = is_bound.then(|| holder_of(&crd["spec"]["group"], &json!({"plural": plural})));
         let is_other = |key: &Key| key.resource() != CRDS || key.name() != own;
         let holders: Vec<_> = status::names_in(&crd["spec"]["names"])
             .flat_map(|name| self.holders(&state, cluster, &group, name))
             .filter(|holder| holder.crd.as_ref().is_none_or(is_other))
             .collect();
-        status::update(crd, holders.iter().map(|holder| &*holder.names), now);
+        status::update(crd, holders.iter().map(|holder| &*holder.names).chain(bound.as_deref()), now);
         Ok(StatusCommit {
             conditions: names_unchanged(&state, cluster).into(),
             operations: Vec::new(),

@@ -125,6 +125,20 @@ fn an_object_whose_owner_is_cached_stays() {
 }
 
 #[test]
+fn a_crd_that_waits_for_its_names_does_not_hide_a_bound_owner() {
+    let mut group = group();
+    group.bind_things(&json!({}));
+    group.put(&key("things.example.com:hash:root", "root", "", "one"), &json!({"metadata": {"uid": uid("one")}}));
+    let spec = json!({"scope": "Cluster", "names": {"kind": "Thing"}, "versions": [{"name": "v1", "served": true}]});
+    let crd =
+        json!({"metadata": {}, "spec": spec, "status": {"conditions": [{"type": "Established", "status": "False"}]}});
+    group.put(&key(crate::reference::CUSTOM_RESOURCE_DEFINITIONS, "root", "", "things.example.com"), &crd);
+    put(&group, "order", &[thing()]);
+    group.settle();
+    assert!(group.exists(&map("order")));
+}
+
+#[test]
 fn an_object_whose_owner_was_never_there_goes() {
     let mut group = group();
     let cases = [

@@ -68,7 +68,13 @@ async fn a_resource_is_defined_or_bound_and_never_both() {
     all[1].post(&format!("{GLOBEX}{crds}"), &crd).await.expect(201);
     assert_eq!(says(&all[1].bind("boats").await, "Ready"), "NamingConflicts");
     all[0].post(&format!("{ACME}{BINDINGS}"), &binding_of("boats")).await.expect(201);
-    assert!(all[0].post(&format!("{ACME}{crds}"), &crd).await.failure(403).ends_with("bound by APIBinding \"boats\""));
+    assert!(all[0].post(&format!("{ACME}{crds}"), &crd).await.failure(403).ends_with("bound by an APIBinding"));
+    warnings::raise(&all[0]);
+    all[0].post(&format!("{ACME}{BOATS}"), &boat("cog")).await.expect(201);
+    let waiting = all[0].post(&format!("{ACME}{crds}"), &crd).await.expect(201);
+    assert_eq!([says(&waiting, "NamesAccepted"), says(&waiting, "Established")], ["ListKindConflict", "NotAccepted"]);
+    rest(&all).await;
+    assert_eq!(field(&all[0].get(&format!("{ACME}{BOATS}")).await.expect(200), "name"), ["cog"]);
 }
 
 #[tokio::test(start_paused = true)]
