@@ -150,6 +150,10 @@ impl CrdCache {
     fn served(&self, key: &Key, object: &Arc<Object>, version: &str) -> Option<ServedKind> {
         let compiled = self.known(key, object).compiled?;
         let kind = compiled.kinds.iter().find(|kind| kind.version == version)?;
+        // The plural comes from the status, which a client can write. It must not open another resource's objects.
+        if key.resource() == CRDS && key.name().split('.').next() != Some(&*kind.plural) {
+            return None;
+        }
         Some(ServedKind {
             kind: Arc::clone(kind),
             since: object.revision(),

@@ -432,3 +432,20 @@ async fn defaults_that_a_write_drops_or_does_not_reach_are_served() {
     let list = region.get(V1).await.expect(200);
     assert_eq!(list["items"].as_array().unwrap().iter().map(|item| &item["status"]).collect::<Vec<_>>(), [&default; 3]);
 }
+
+#[tokio::test]
+async fn a_written_status_does_not_make_a_crd_serve_another_resource() {
+    let region = region();
+    let mut first = crd("v1");
+    first["spec"]["names"]["shortNames"] = json!(["tabs"]);
+    region.post(CRDS, &first).await.expect(201);
+    region.post(V1, &crontab("v1", "c")).await.expect(201);
+    let mut second = crd("v1");
+    second["metadata"]["name"] = "tabs.example.com".into();
+    second["spec"]["names"] = json!({"plural": "tabs", "kind": "Tab"});
+    region.post(CRDS, &second).await.expect(201);
+    let status =
+        json!({"acceptedNames": {"plural": "crontabs"}, "conditions": [{"type": "Established", "status": "True"}]});
+    region.merge(&format!("{CRDS}/tabs.example.com/status"), &json!({"status": status})).await.expect(200);
+    region.get("/apis/example.com/v1/tabs").await.expect(404);
+}
