@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures_util::StreamExt;
 use hanse_tunnel::headers::{CLUSTER, HEAD_BYTES_MAX, HEADERS_MAX, ROLE, ROLES, USER, passing, stays_below};
 use hanse_tunnel::message::IDLE_MAX;
+use hanse_tunnel::request_target::RequestTarget;
 use hanse_tunnel::splice::splice;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
@@ -23,7 +24,7 @@ use tokio::sync::mpsc;
 
 use crate::cluster::{Clusters, PREFIX, said};
 use crate::session::is_of_workload;
-use crate::transport::{UrlTooLong, is_watch, parameter};
+use crate::transport::{is_watch, parameter};
 
 /// Above the daemon's own limit.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -35,7 +36,6 @@ type ResponseBody = UnsyncBoxBody<Bytes, kube_client::Error>;
 /// The reason why there is no response from the cluster.
 enum Refusal {
     Malformed,
-    TooLong,
     Away(String),
     /// Outcome unknown: the cluster may have received the request.
     Unanswered(String),
@@ -72,28 +72,28 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
 async fn forward(
     clusters: &Clusters,
     name: &str,
-    request: Request<Incoming>,
+    mut request: Request<Incoming>,
 ) -> Result<Response<ResponseBody>, Refusal> {
+    RequestTarget::from_header(&mut request);
+    let target = RequestTarget::of(request.uri(), request.extensions());
     let (mut head, body) = request.into_parts();
     let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.or(Err(Refusal::Malformed))?.to_bytes();
-    head.headers = impersonating(&head.headers).filter(|_| stays_below(head.uri.path())).ok_or(Refusal::Malformed)?;
+    head.headers = impersonating(&head.headers).filter(|_| stays_below(target.as_str())).ok_or(Refusal::Malformed)?;
     let unknown = || Refusal::Away("its agent does not offer it: check the contexts of its kubeconfig".to_owned());
     let mut state = clusters.get(name).ok_or_else(unknown)?.state.subscribe();
     let known = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
     let client = known.ok_or_else(unknown)?.map_err(Refusal::Away)?;
     let unanswered = if head.method.is_safe() { Refusal::Away } else { Refusal::Unanswered };
-    let target = head.uri.clone();
     let mut failed =
         Box::pin(async move { state.wait_for(|state| matches!(state, Some(Err(_)))).await.ok()?.clone()?.err() });
     let mut answer = tokio::select! {
-        answer = client.send(Request::from_parts(head, body.into())) => answer.map_err(|error| match error {
-            kube_client::Error::Service(error) if error.is::<UrlTooLong>() => Refusal::TooLong,
-            error => unanswered(format!("its API server has just stopped answering the agent: {}", said(error))),
+        answer = client.send(Request::from_parts(head, body.into())) => answer.map_err(|error| {
+            unanswered(format!("its API server has just stopped answering the agent: {}", said(error)))
         })?,
         Some(why) = &mut failed => return Err(unanswered(why)),
     };
     // The 401 concerns the agent's credentials. Passed on, it would make the user log in again.
-    if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload(target.path()) {
+    if answer.status() == StatusCode::UNAUTHORIZED && !is_of_workload(target.split().0) {
         return Err(Refusal::Away(
             "it refuses the credentials of its agent: renew them in the agent's kubeconfig".to_owned(),
         ));
@@ -129,7 +129,6 @@ fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
         Refusal::Malformed => {
             (StatusCode::BAD_REQUEST, "BadRequest", format!("the agent of cluster {cluster} cannot read the request"))
         }
-        Refusal::TooLong => (StatusCode::URI_TOO_LONG, "", format!("at cluster {cluster}, {UrlTooLong}")),
         Refusal::Away(why) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} is out of reach: {why}"))
         }

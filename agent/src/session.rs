@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use hanse_tunnel::request_target::RequestTarget;
 use http::{Request, Response, StatusCode};
 use kube_client::client::Body;
 use kube_client::{Client, Error};
@@ -93,7 +94,8 @@ impl Session {
             None => self.renew(false).await.map_err(unusable)?,
         };
         let (head, body) = request.into_parts();
-        let again = body.try_clone().filter(|_| !is_of_workload(head.uri.path()));
+        let target = RequestTarget::of(&head.uri, &head.extensions);
+        let again = body.try_clone().filter(|_| !is_of_workload(target.split().0));
         let again = again.map(|body| Request::from_parts(head.clone(), body));
         let response = client.send(Request::from_parts(head, body)).await?;
         let Some(again) = again.filter(|_| response.status() == StatusCode::UNAUTHORIZED) else { return Ok(response) };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX};
+use hanse_tunnel::request_target::RequestTarget;
 use http::header::{AUTHORIZATION, PROXY_AUTHORIZATION, UPGRADE};
 use http::{HeaderMap, Request, Response, Uri};
 use hyper::body::Incoming;
@@ -30,11 +31,6 @@ use connector::Connector;
 const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(15));
 /// What a cluster may send of a stream ahead of its reader.
 const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-
-/// A request's URL is longer than [`Uri`] can hold. Nothing was sent.
-#[derive(Debug, thiserror::Error)]
-#[error("the URL of the request has more than 65,534 bytes")]
-pub struct UrlTooLong;
 
 /// The settings for a server, from those of a self-contained cluster and user.
 ///
@@ -92,20 +88,21 @@ pub fn client(mut config: Config, credentials: &Credentials) -> Result<Client, S
 }
 
 /// Whether a request is a watch.
-pub(crate) fn is_watch(target: &Uri) -> bool {
+pub(crate) fn is_watch(target: &RequestTarget) -> bool {
     // The old form has a segment after `/api/v1` or `/apis/GROUP/VERSION`.
-    let at = if target.path().starts_with("/apis/") { 4 } else { 3 };
-    is_set(target, "watch") || target.path().split('/').nth(at) == Some("watch")
+    let (path, _) = target.split();
+    let at = if path.starts_with("/apis/") { 4 } else { 3 };
+    is_set(target, "watch") || path.split('/').nth(at) == Some("watch")
 }
 
 /// Reads a boolean parameter as the API server does.
-fn is_set(target: &Uri, flag: &str) -> bool {
+fn is_set(target: &RequestTarget, flag: &str) -> bool {
     parameter(target, flag).is_some_and(|value| value != "0" && !value.eq_ignore_ascii_case("false"))
 }
 
 /// The first value of a parameter of the query.
-pub(crate) fn parameter(target: &Uri, name: &str) -> Option<String> {
-    let mut pairs = form_urlencoded::parse(target.query()?.as_bytes());
+pub(crate) fn parameter(target: &RequestTarget, name: &str) -> Option<String> {
+    let mut pairs = form_urlencoded::parse(target.split().1.as_bytes());
     pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
@@ -116,8 +113,10 @@ fn url(text: &str, scheme: &str) -> Option<Uri> {
 }
 
 struct Server {
-    /// Its URL without user, query and last slash.
-    base: String,
+    /// Its scheme and host.
+    origin: Uri,
+    /// The path of its URL, without the last slash.
+    prefix: String,
     /// What the URLs of the server and of its proxy add to each request.
     headers: HeaderMap,
     /// HTTP/1.1, so that a response that is not read delays no other.
@@ -125,15 +124,19 @@ struct Server {
     /// Each watch and each followed log has a connection of its own. It speaks HTTP/2 where the server does, because only a
     /// ping finds a connection that a balancer has forgotten.
     streams: legacy::Client<Connector, Body>,
+    /// For a request with a long target, which has a client of its own.
+    builder: legacy::Builder,
+    connector: Connector,
 }
 
 impl Server {
     fn new(config: &Config, credentials: &Credentials) -> Result<Self, String> {
         let url = &config.cluster_url;
         let host = url.authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default();
-        let mut base = format!("{}://{host}", url.scheme_str().unwrap_or_default());
+        let origin = format!("{}://{host}", url.scheme_str().unwrap_or_default()).parse().map_err(explained)?;
+        let mut prefix = String::new();
         for segment in url.path().split('/').filter(|segment| !["", "."].contains(segment)) {
-            base.extend(["/", segment]);
+            prefix.extend(["/", segment]);
         }
         let connector = Connector::new(config, credentials.identity.as_ref())?;
         let mut headers = HeaderMap::new();
@@ -146,16 +149,24 @@ impl Server {
         builder.pool_max_idle_per_host(0).http2_max_header_list_size(HEAD_BYTES_MAX);
         builder.http2_keep_alive_interval(PING.0).http2_keep_alive_timeout(PING.1).http2_keep_alive_while_idle(true);
         builder.http2_initial_stream_window_size(STREAM_WINDOW_BYTES);
-        Ok(Self { base, headers, requests, streams: builder.build(connector.offering_http2()) })
+        let streams = builder.build(connector.clone().offering_http2());
+        Ok(Self { origin, prefix, headers, requests, streams, builder, connector })
     }
 
     async fn send(self: Arc<Self>, mut request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
-        let target = request.uri();
+        let target = &RequestTarget::of(request.uri(), request.extensions());
         let is_stream = (is_watch(target) || is_set(target, "follow")) && !request.headers().contains_key(UPGRADE);
-        let url = format!("{}{}", self.base, target.path_and_query().map_or("/", |target| target.as_str()));
-        *request.uri_mut() = url.parse::<Uri>().or(Err(UrlTooLong))?;
+        let target = RequestTarget::parse(format!("{}{}", self.prefix, target.as_str()).as_bytes());
+        target.ok_or("the URL of the request is malformed")?.put(&mut request);
+        let mut url = self.origin.clone().into_parts();
+        url.path_and_query = request.uri().path_and_query().cloned();
+        *request.uri_mut() = url.try_into()?;
         request.headers_mut().extend(self.headers.clone());
-        let client = if is_stream { &self.streams } else { &self.requests };
+        let client = match request.extensions_mut().remove() {
+            Some(long) => &self.builder.build(self.connector.clone().writing(long)),
+            None if is_stream => &self.streams,
+            None => &self.requests,
+        };
         Ok(client.request(request).await?)
     }
 }

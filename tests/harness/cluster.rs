@@ -3,7 +3,8 @@
 //! A watch sends an event each second, in two pieces. A log sends a line each 100 ms, or with `?flood` as much as is taken.
 //! With `&quiet` they send an event a minute and a line a second.
 //! `?location=` redirects, and `?padding` has 1 MB of headers. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
-//! that drops impersonation. Everything else is answered with the request's path and headers.
+//! that drops impersonation. A request line above 64 KiB is sent back. Everything else is answered with the request's path
+//! and headers.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -19,7 +20,8 @@ use hyper::body::{Frame, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use serde_json::json;
-use tokio::net::TcpSocket;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
 type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>>;
@@ -41,18 +43,13 @@ impl Clusters {
         socket.set_nodelay(true)?;
         socket.bind("127.0.0.1:0".parse()?)?;
         let (address, listener) = (socket.local_addr()?, socket.listen(4_096)?);
-        let serve = async move {
+        let accept = async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                connections.spawn(
-                    hyper::server::conn::http1::Builder::new()
-                        .max_buf_size(2 << 20)
-                        .max_headers(8_000)
-                        .serve_connection(TokioIo::new(stream), service_fn(answer)),
-                );
+                connections.spawn(serve(stream));
             }
         };
-        Ok(Self { address, _task: JoinSet::from_iter([serve]) })
+        Ok(Self { address, _task: JoinSet::from_iter([accept]) })
     }
 
     /// A kubeconfig with these contexts. Each has its name before its paths.
@@ -66,6 +63,20 @@ impl Clusters {
         json!({"clusters": clusters.collect::<Vec<_>>(), "contexts": contexts.collect::<Vec<_>>(), "users": users})
             .to_string()
     }
+}
+
+async fn serve(mut stream: TcpStream) -> Result<()> {
+    let (reader, mut writer) = stream.split();
+    let (mut reader, mut line) = (BufReader::new(reader), String::new());
+    reader.read_line(&mut line).await?;
+    // hyper refuses such a URL.
+    if line.len() > usize::from(u16::MAX) {
+        writer.write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{line}", line.len()).as_bytes()).await?;
+        return Ok(tokio::io::copy(&mut reader, &mut tokio::io::sink()).await.map(drop)?);
+    }
+    let io = TokioIo::new(tokio::io::join(line.as_bytes().chain(reader), writer));
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    Ok(builder.max_buf_size(2 << 20).max_headers(8_000).serve_connection(io, service_fn(answer)).await?)
 }
 
 async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {

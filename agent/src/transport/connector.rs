@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hanse_tunnel::request_target::{RequestTarget, WithTarget};
 use hanse_tunnel::short_reads::ShortReads;
 use http::{HeaderValue, Uri};
 use hyper::rt::ReadBufCursor;
@@ -39,6 +40,7 @@ type Io = Box<dyn Duplex>;
 pub(super) struct Connector {
     server: Hop,
     proxy: Option<(Hop, Arc<Intercept>)>,
+    long_target: Option<RequestTarget>,
 }
 
 /// The server or the proxy.
@@ -54,7 +56,7 @@ impl Connector {
         if !matches!(config.cluster_url.scheme_str(), Some("http" | "https")) {
             return Err("its server must begin with https:// or http://".to_owned());
         }
-        let mut own = Self { server: Hop::new(&config.cluster_url, config, identity)?, proxy: None };
+        let mut own = Self { server: Hop::new(&config.cluster_url, config, identity)?, proxy: None, long_target: None };
         if let Some(url) = &config.proxy_url {
             let parsed =
                 proxy::parsed(url).filter(|_| !url.scheme_str().is_some_and(|name| name.starts_with("socks4")));
@@ -71,6 +73,11 @@ impl Connector {
             Arc::make_mut(tls).alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         }
         self
+    }
+
+    /// A connector for one request, whose target is too long for hyper.
+    pub(super) fn writing(self, long_target: RequestTarget) -> Self {
+        Self { long_target: Some(long_target), ..self }
     }
 
     /// The header that each request needs, if the proxy reads the requests.
@@ -92,7 +99,8 @@ impl Connector {
             }
         };
         let (io, is_http2) = self.server.secure(io).await?;
-        Ok(Stream { io: TokioIo::new(ShortReads(io)), is_http2, is_forwarded: self.is_forwarded() })
+        let is_forwarded = self.is_forwarded();
+        Ok(Stream { io: TokioIo::new(ShortReads(WithTarget::new(io, self.long_target))), is_http2, is_forwarded })
     }
 }
 
@@ -187,7 +195,7 @@ impl Service<Uri> for Opened {
 
 /// An open connection.
 pub(super) struct Stream {
-    io: TokioIo<ShortReads<Io>>,
+    io: TokioIo<ShortReads<WithTarget<Io>>>,
     is_http2: bool,
     is_forwarded: bool,
 }

@@ -9,7 +9,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use super::{UrlTooLong, client, is_watch};
+use super::{RequestTarget, client, is_watch};
 use crate::credentials::Credentials;
 
 /// As `openssl req -x509` makes it: marked as an authority.
@@ -67,12 +67,22 @@ async fn a_certificate_that_is_marked_as_an_authority_needs_its_issuer_name_time
 }
 
 #[tokio::test]
-async fn a_url_that_the_path_of_the_server_makes_too_long_is_an_error() {
+async fn a_url_that_the_path_of_the_server_makes_long_arrives_whole() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = Config::new(format!("http://{}/prefix", listener.local_addr().unwrap()).parse().unwrap());
-    let request = http::Request::get(format!("/{}", "x".repeat(65_530))).body(Vec::new().into()).unwrap();
-    let error = client(config, &Credentials::default()).unwrap().send(request).await.unwrap_err();
-    assert!(matches!(&error, kube_client::Error::Service(error) if error.is::<UrlTooLong>()), "{error}");
+    let client = client(config, &Credentials::default()).unwrap();
+    for length in 65_524..65_530 {
+        let path = format!("/{}", "x".repeat(length));
+        let request = http::Request::get(&path).body(Vec::new().into()).unwrap();
+        let server = async {
+            let mut connection = tokio::io::BufReader::new(listener.accept().await.unwrap().0);
+            let mut line = String::new();
+            tokio::io::AsyncBufReadExt::read_line(&mut connection, &mut line).await.unwrap();
+            line
+        };
+        let (_, line) = tokio::join!(client.send(request), server);
+        assert!(line == format!("GET /prefix{path} HTTP/1.1\r\n"), "{length}");
+    }
 }
 
 #[test]
@@ -80,6 +90,6 @@ fn a_watch_is_known_by_its_parameter_or_its_path() {
     let watches = ["/api/v1/pods?a=b&watch", "/api/v1/pods?watch=1", "/api/v1/watch/pods", "/apis/apps/v1/watch/jobs"];
     let others =
         ["/api/v1/pods?watch=False", "/api/v1/pods?watch=0", "/api/v1/pods?a=watch", "/api/v1/namespaces/watch"];
-    assert_eq!(watches.map(|target| is_watch(&target.parse().unwrap())), [true; 4]);
-    assert_eq!(others.map(|target| is_watch(&target.parse().unwrap())), [false; 4]);
+    assert_eq!(watches.map(|target| is_watch(&RequestTarget::parse(target.as_bytes()).unwrap())), [true; 4]);
+    assert_eq!(others.map(|target| is_watch(&RequestTarget::parse(target.as_bytes()).unwrap())), [false; 4]);
 }

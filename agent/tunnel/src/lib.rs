@@ -9,10 +9,11 @@
 //! ```
 //!
 //! The crate knows neither sockets nor Kubernetes' objects. Reading order: [`message`], [`control`], [`headers`],
-//! [`short_reads`], [`splice`].
+//! [`request_target`], [`short_reads`], [`splice`].
 
 pub mod control;
 pub mod headers;
 pub mod message;
+pub mod request_target;
 pub mod short_reads;
 pub mod splice;

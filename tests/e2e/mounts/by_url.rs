@@ -130,6 +130,7 @@ fn a_mount_follows_its_object_to_a_server_and_to_another_workspace() -> Result<(
         shows(eu, "Ready", "True").await?;
         served(clients).await?;
         eu.post(PODS, &json!({})).await?.ok()?;
+        super::limits::long_heads_reach_the_cluster(us, "x-long").await?;
         the_server_gets_no_credentials_and_a_viewer_only_reads(federation).await?;
         status["caBundle"] = "".into();
         set_status(eu, &status).await?;
@@ -188,4 +189,18 @@ fn a_mount_reaches_only_what_egress_allows_and_an_ordinary_workspace_stays_one()
         ensure!(admin.get(&path).await?.ok()?["status"]["phase"] == "Ready");
         admin.post(&format!("/clusters/root:old/{MAPS}"), &configmap("kept", "")).await?.ok().map(drop)
     })
+}
+
+#[test]
+#[ignore = "needs kubectl"]
+fn long_urls_of_kubectl_reach_the_server_of_a_mount() -> Result<()> {
+    hanse_tests::needs::programs(&["kubectl"])?;
+    let (federation, runtime, mut tasks) = (Federation::up("eu,us", 1)?, runtime()?, JoinSet::new());
+    let _clusters = runtime.block_on(async {
+        let (clusters, clients) = (Clusters::start()?, [federation.client("eu-1")?, federation.client("us-1")?]);
+        mount(&clients[0], "us").await?;
+        set_status(&clients[0], &with_tls(&clusters, &mut tasks).await?).await?;
+        served(&clients).await.map(|()| clusters)
+    })?;
+    ["eu-1", "us-1"].iter().try_for_each(|daemon| super::limits::long_urls_reach_the_cluster(&federation, daemon))
 }

@@ -111,8 +111,6 @@ pub(crate) const TOO_LARGE_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub(crate) const UNREAD_BYTES_MAX: usize = 256 * 1024;
 /// One stored object. Above it: 413.
 pub const OBJECT_BYTES_MAX: usize = 1_572_864;
-/// The path and query of a request: the most that an [`http::Uri`] holds. Above it: 414.
-pub const TARGET_BYTES_MAX: usize = 65_534;
 
 /// The timeout of a TLS handshake. After it, the connection is dropped.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);

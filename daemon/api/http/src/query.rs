@@ -17,8 +17,8 @@ use crate::status::ApiError;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Query(Vec<(String, String)>);
 
-/// Maximum number of parameters in one request. A request with more gets 400.
-const PARAMETERS_MAX: usize = 100;
+/// Maximum number of parameters in one request, as in Go's net/url. A request with more gets 400.
+const PARAMETERS_MAX: usize = 10_000;
 
 impl Query {
     /// Splits and decodes a query without its `?`.
@@ -402,7 +402,8 @@ mod tests {
         assert_eq!(query.all("a").collect::<Vec<_>>(), ["1", "2"]);
         assert!(query.flag("c") && !query.flag("watch") && !query.flag("e"));
         assert!(Query::parse("a=%f").is_err() && Query::parse("a=%ff").is_err());
-        assert!(Query::parse(&"a&".repeat(101)).is_err());
+        assert!(Query::parse(&"a&".repeat(10_000)).is_ok());
+        assert!(Query::parse(&"a&".repeat(10_001)).is_err());
     }
 
     #[test]

@@ -18,10 +18,9 @@ use crate::status::ApiError;
 use crate::yaml;
 
 /// Whether to indent the response: the `pretty` parameter asks for it, or the user agent suggests a human reader.
-pub fn wants_pretty(parts: &http::request::Parts) -> bool {
-    let query = parts.uri.query().unwrap_or_default();
+pub fn wants_pretty(query: &str, headers: &HeaderMap) -> bool {
     let asked = query.split('&').find_map(|pair| pair.strip_prefix("pretty="));
-    negotiate::pretty(asked, user_agent(&parts.headers))
+    negotiate::pretty(asked, user_agent(headers))
 }
 
 /// The `User-Agent` header.

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX, passing};
+use hanse_tunnel::request_target::{RequestTarget, WithTarget};
 use hanse_tunnel::short_reads::ShortReads;
 use hanse_tunnel::splice::splice;
 use http::header::{HOST, LOCATION, UPGRADE};
@@ -36,11 +37,13 @@ pub async fn send(
     let not_sent = |why: &dyn std::fmt::Display| DirectError::NotSent(why.to_string());
     let url: Uri = endpoint.url().parse().map_err(|error| not_sent(&error))?;
     let (prefix, host) = (url.path().trim_end_matches('/'), url.authority().map_or("", |host| host.as_str()));
-    *request.uri_mut() = format!("{prefix}{}", request.uri()).parse().map_err(|error| not_sent(&error))?;
+    let target = format!("{prefix}{}", RequestTarget::of(request.uri(), request.extensions()).as_str());
+    RequestTarget::parse(target.as_bytes()).ok_or_else(|| not_sent(&"the URL is malformed"))?.put(&mut request);
     request.headers_mut().extend(HeaderValue::from_str(host).map(|host| (HOST, host)));
     let upgrades = request.headers().contains_key(UPGRADE);
 
     let stream = egress.open(endpoint).await.map_err(|fault| not_sent(&fault))?;
+    let stream = WithTarget::new(stream, request.extensions_mut().remove());
     let mut builder = http1::Builder::new();
     builder.max_buf_size(HEAD_BYTES_MAX as usize).max_headers(HEADERS_MAX);
     let (mut sender, driver) =

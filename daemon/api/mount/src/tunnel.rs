@@ -9,6 +9,7 @@ use futures_util::{StreamExt, stream};
 use hanse_tunnel::control::{Ended, converse};
 use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX, passing};
 use hanse_tunnel::message::{Dial, IDLE_MAX, Report};
+use hanse_tunnel::request_target::RequestTarget;
 use hanse_tunnel::short_reads::ShortReads;
 use hanse_tunnel::splice::splice;
 use http::StatusCode;
@@ -120,13 +121,14 @@ impl Tunnel {
     /// Sends a request to the agent. `given_up` cancels the wait for the response headers.
     pub async fn send(
         self: &Arc<Self>,
-        request: http::Request<Full<Bytes>>,
+        mut request: http::Request<Full<Bytes>>,
         given_up: impl Future<Output = ()>,
     ) -> Result<Response, SendError> {
         let mut connection = tokio::select! {
             connection = self.take() => connection.ok_or(SendError::NotSent)?,
             () = self.lost() => return Err(SendError::NotSent),
         };
+        RequestTarget::into_header(&mut request);
         let upgrades = request.headers().contains_key(UPGRADE);
         let mut response = tokio::select! {
             response = connection.try_send_request(request) => {

@@ -151,7 +151,8 @@ impl CompletedRequest<'_> {
         if weight != Weight::Plain && !limit.take(now) {
             return false;
         }
-        let (method, path, code) = (self.method.as_str(), self.path, self.code);
+        let path = self.path.char_indices().nth(PATH_CHARS_MAX).map_or(self.path, |(end, _)| &self.path[..end]);
+        let (method, code) = (self.method.as_str(), self.code);
         let verb = self.info.counted.verb();
         let user = self.info.user.as_ref().map_or("", |user| &user.name);
         let ms = u64::try_from(self.took.as_millis()).unwrap_or(u64::MAX);
@@ -164,6 +165,9 @@ impl CompletedRequest<'_> {
         true
     }
 }
+
+/// A line shows no more of a path, which may have 1 MiB.
+const PATH_CHARS_MAX: usize = 4_096;
 
 #[cfg(test)]
 mod tests {

@@ -19,6 +19,7 @@ use hanse_base::pulse::Pulse;
 use hanse_base::random::Random;
 use hanse_metrics::exposition::Exposition;
 use hanse_store::txn::NewWorkspace;
+use hanse_tunnel::request_target::RequestTarget;
 use http::header::CONNECTION;
 use tokio::sync::watch;
 
@@ -189,21 +190,22 @@ impl Api {
     ) -> Response {
         let begun = self.services.clock.monotonic();
         let (mut parts, mut body) = request.into_parts();
-        if let Some(uri) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, domain)) {
-            parts.uri = host_name::entered(&self.services.federation.local().read_local(), &uri).unwrap_or(uri);
+        let mut target = RequestTarget::of(&parts.uri, &parts.extensions);
+        if let Some(named) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, &target, domain)) {
+            target = host_name::entered(&self.services.federation.local().read_local(), &named).unwrap_or(named);
         }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
         let mut audit_id = self.audit_id(parts.headers.get(AUDIT_ID));
         parts.headers.insert(AUDIT_ID, audit_id.clone());
-        let (method, uri) = (parts.method.clone(), parts.uri.clone());
+        let method = parts.method.clone();
         let work = async {
             let mut info = RequestInfo::new();
             info.is_reserved = parts.extensions.get::<ReservedConnection>().is_some();
-            let response = self.serve_client(parts, &mut body, certificate, &mut info).await;
+            let response = self.serve_client(parts, &target, &mut body, certificate, &mut info).await;
             let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             self.services.metrics.sized(http_body::Body::size_hint(response.body()).exact());
-            let (origin, path) = (Origin::Client, uri.path());
+            let (origin, path) = (Origin::Client, target.split().0);
             self.note_certificate(certificate);
             self.note(&CompletedRequest { origin, method: &method, path, info: &info, code, took }, response)
         };
@@ -220,15 +222,16 @@ impl Api {
     async fn serve_client(
         self: &Arc<Self>,
         parts: http::request::Parts,
+        target: &RequestTarget,
         body: &mut RequestBody,
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
     ) -> Response {
         let accept_encoding = parts.headers.get(http::header::ACCEPT_ENCODING).cloned();
         let accept = parts.headers.get(http::header::ACCEPT).cloned();
-        let pretty = response::wants_pretty(&parts);
+        let pretty = response::wants_pretty(target.split().1, &parts.headers);
         let head_only = parts.method == http::Method::HEAD;
-        let response = self.attempt(parts, body, certificate, info).await;
+        let response = self.attempt(parts, target, body, certificate, info).await;
         let mut response = info.audited(response).unwrap_or_else(|failure| {
             info.failed(response::failure(&failure, accept.as_ref().map(http::HeaderValue::as_bytes), pretty))
         });

@@ -1,26 +1,33 @@
-//! Watches the heads of a connection's requests on their way to hyper.
+//! Filters the heads of a connection's requests on their way to hyper.
 //!
 //! A head may have 1 MiB, and arrives before anybody is authenticated. So a connection that holds more of an unfinished
 //! head than its own allowance draws on a budget of the listener, and is closed when that is used up.
 //!
-//! Over HTTP/2, the library answers a URL that it cannot hold by resetting the stream with `PROTOCOL_ERROR`. Go's client
-//! repeats such a request for a minute. The reset is therefore replaced by the 414 that HTTP/1.1 gives.
+//! A URL may fill the head, but hyper refuses one above 64 KiB. So a long target passes hyper as a header, and
+//! [`LongHeads::restore`] puts it back.
 
 mod frames;
+mod hpack;
+mod http1;
+mod http2;
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
+use hanse_base::random::Random;
+use hanse_tunnel::request_target::RequestTarget;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::activity::Activity;
-use frames::{FrameHead, Frames};
-use hanse_api_http::limits::{STREAMS_PER_CONNECTION_MAX, TARGET_BYTES_MAX};
 use hanse_api_http::memory::Part;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::stored_object::uuid;
+use http1::Http1;
+use http2::Http2;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The memory for a head that each connection has without the budget.
@@ -33,79 +40,92 @@ const LINE_BYTES: usize = 80;
 const DECODED_BYTES_MAX: usize = 3 << 20;
 /// After this many bytes of HPACK, the requests that they began get a turn before more is read.
 const TURN_BYTES: usize = 64 << 10;
-/// A shorter header block holds no URL that is too long: Huffman's shortest code has five bits.
-const LONG_BLOCK_BYTES: usize = TARGET_BYTES_MAX * 5 / 8;
+/// A target of fewer bytes on the wire is short enough for hyper: Huffman's shortest code has five bits.
+const LONG_TARGET_BYTES: usize = 32 << 10;
 
-/// The memory that all connections of a listener share for long heads. A permit is a byte.
-pub(super) fn budget() -> Arc<Semaphore> {
-    Arc::new(Semaphore::new((Part::Requests.bytes() / 4).clamp(BUDGET_BYTES.0, BUDGET_BYTES.1)))
+/// The state that all connections of a listener share.
+pub(super) struct LongHeads {
+    /// The memory for long heads. A permit is a byte.
+    budget: Arc<Semaphore>,
+    /// The header of a long target, and the path in its place. It is secret, so that no client can hide its target from
+    /// a proxy in front of the daemon.
+    name: String,
+}
+
+impl LongHeads {
+    pub(super) fn new(random: &dyn Random) -> Self {
+        let bytes = (Part::Requests.bytes() / 4).clamp(BUDGET_BYTES.0, BUDGET_BYTES.1);
+        Self { budget: Arc::new(Semaphore::new(bytes)), name: uuid(random) }
+    }
+
+    /// Gives a request its long target back.
+    pub(super) fn restore<B>(&self, request: &mut http::Request<B>) -> Result<(), ApiError> {
+        if request.uri().path().strip_prefix('/') == Some(&self.name) {
+            let text = request.headers_mut().remove(&self.name);
+            let target = text.and_then(|text| RequestTarget::parse(text.as_bytes()));
+            let target = target.ok_or_else(|| ApiError::BadRequest("the URL is malformed".to_owned()))?;
+            // The `Uri` stays, because it has the host.
+            request.extensions_mut().insert(target);
+        }
+        Ok(())
+    }
 }
 
 /// A connection between its socket and hyper.
 pub(super) struct Heads<S> {
     stream: S,
     activity: Arc<Activity>,
-    budget: Arc<Semaphore>,
+    shared: Arc<LongHeads>,
     held: Option<OwnedSemaphorePermit>,
     protocol: Protocol,
+    /// Filtered bytes that hyper has not read.
+    ready: Bytes,
 }
 
 enum Protocol {
-    /// The number of bytes that have matched the preface of HTTP/2.
+    /// The number of bytes that have matched the preface of HTTP/2. They are held back.
     Unknown(usize),
-    /// The number of the request that is awaited, and the bytes of its head so far.
-    Http1(u64, usize),
+    Http1(Http1),
     Http2(Http2),
 }
 
-#[derive(Default)]
-struct Http2 {
-    read: Frames,
-    written: Frames,
-    /// The bytes of the unfinished header block.
-    block_bytes: usize,
-    /// The bytes of header blocks since the connection last waited.
-    turn_bytes: usize,
-    /// The unanswered streams whose URL may be too long.
-    long: Vec<u32>,
-    /// The unwritten rest of a 414.
-    refusal: Bytes,
-}
-
 impl<S> Heads<S> {
-    pub(super) fn new(stream: S, activity: Arc<Activity>, budget: Arc<Semaphore>) -> Self {
-        Self { stream, activity, budget, held: None, protocol: Protocol::Unknown(0) }
+    pub(super) fn new(stream: S, activity: Arc<Activity>, shared: Arc<LongHeads>) -> Self {
+        Self { stream, activity, shared, held: None, protocol: Protocol::Unknown(0), ready: Bytes::new() }
     }
 
-    fn note(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        if let Protocol::Unknown(matched) = self.protocol {
-            let (start, rest) = bytes.split_at(bytes.len().min(PREFACE.len() - matched));
-            self.protocol = match matched + start.len() {
-                _ if !PREFACE[matched..].starts_with(start) => Protocol::Http1(0, 0),
-                matched if matched < PREFACE.len() => Protocol::Unknown(matched),
-                _ => Protocol::Http2(Http2::default()),
-            };
-            bytes = rest;
-        }
-        match (&mut self.protocol, self.activity.awaited()) {
-            (Protocol::Http2(http2), _) => http2.note(bytes),
-            (Protocol::Http1(request, length), Some(awaited)) => {
-                *length = bytes.len() + if std::mem::replace(request, awaited) == awaited { *length } else { 0 };
-                // hyper's buffer doubles, and stays with the connection.
-                let buffer = 2 * *length;
-                return self.hold(buffer);
+    /// Returns the bytes that hyper gets in place of these, or `None` if it gets them unchanged.
+    fn filter(&mut self, bytes: &[u8]) -> io::Result<Option<Vec<u8>>> {
+        match &mut self.protocol {
+            Protocol::Http1(http1) => {
+                let filtered = http1.filter(bytes, self.activity.awaited(), &self.shared.name);
+                // A buffer doubles, and hyper's stays with the connection.
+                let buffer = 2 * http1.head_bytes;
+                self.hold(buffer).map(|()| filtered)
             }
-            _ => {}
+            Protocol::Http2(http2) => Ok(http2.filter(bytes, &self.shared.name)),
+            Protocol::Unknown(matched) => {
+                let all = [&PREFACE[..*matched], bytes].concat();
+                if all.len() < PREFACE.len() && PREFACE.starts_with(&all) {
+                    *matched = all.len();
+                    return Ok(Some(Vec::new()));
+                }
+                let (preface, rest) = all.split_at(if all.starts_with(PREFACE) { PREFACE.len() } else { 0 });
+                self.protocol = match preface {
+                    [] => Protocol::Http1(Http1::default()),
+                    _ => Protocol::Http2(Http2::default()),
+                };
+                Ok(Some([preface, self.filter(rest)?.as_deref().unwrap_or(rest)].concat()))
+            }
         }
-        Ok(())
     }
 
     /// Before the connection waits, takes the memory of an unfinished header block, or gives it back.
     fn pause(&mut self) -> Poll<io::Result<()>> {
         if let Protocol::Http2(http2) = &mut self.protocol {
             http2.turn_bytes = 0;
-            let decoded = (http2.block_bytes * LINE_BYTES).min(DECODED_BYTES_MAX);
-            self.held.take_if(|_| decoded == 0);
+            let decoded = (http2.block_bytes * LINE_BYTES).min(DECODED_BYTES_MAX).max(http2.held_bytes());
+            self.held.take_if(|_| decoded <= ALLOWANCE_BYTES);
             self.hold(decoded)?;
         }
         Poll::Pending
@@ -116,8 +136,8 @@ impl<S> Heads<S> {
         let held = self.held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let missing = u32::try_from(bytes.saturating_sub(ALLOWANCE_BYTES + held)).unwrap_or(u32::MAX);
         if missing > 0 {
-            let mut more =
-                Arc::clone(&self.budget).try_acquire_many_owned(missing).or(Err(io::ErrorKind::OutOfMemory))?;
+            let more = Arc::clone(&self.shared.budget).try_acquire_many_owned(missing);
+            let mut more = more.or(Err(io::ErrorKind::OutOfMemory))?;
             self.held.take().into_iter().for_each(|held| more.merge(held));
             self.held = Some(more);
         }
@@ -125,88 +145,40 @@ impl<S> Heads<S> {
     }
 }
 
-impl Http2 {
-    fn note(&mut self, bytes: &[u8]) {
-        self.read.scan(bytes, |frame| {
-            if !frame.is_header_block() {
-                return;
-            }
-            self.block_bytes += frame.length;
-            self.turn_bytes += frame.length;
-            let is_long = frame.ends_header_block() && std::mem::take(&mut self.block_bytes) >= LONG_BLOCK_BYTES;
-            if is_long {
-                self.long.truncate(STREAMS_PER_CONNECTION_MAX as usize);
-                self.long.insert(0, frame.stream);
-            }
-        });
-    }
-
-    /// Writes at most one frame, or a 414 in its place.
-    fn poll_write_frame(
-        &mut self,
-        mut stream: Pin<&mut impl AsyncWrite>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let reset = frames::protocol_error(bytes).filter(|id| self.written.is_between() && self.long.contains(id));
-        let Some(id) = reset else {
-            let part = &bytes[..self.written.rest_of_frame(bytes)];
-            let length = ready!(stream.poll_write(context, part))?;
-            self.written.scan(&part[..length], |frame: FrameHead| self.long.retain(|id| *id != frame.stream));
-            return Poll::Ready(Ok(length));
-        };
-        // The library offers the same bytes again after `Pending`.
-        if self.refusal.is_empty() {
-            self.refusal = frames::url_too_long(id);
-        }
-        while !self.refusal.is_empty() {
-            match ready!(stream.as_mut().poll_write(context, &self.refusal))? {
-                0 => return Poll::Ready(Ok(0)),
-                length => self.refusal.advance(length),
-            }
-        }
-        self.long.retain(|long| *long != id);
-        Poll::Ready(Ok(frames::RESET_BYTES))
-    }
-}
-
 impl<S: AsyncRead + Unpin> AsyncRead for Heads<S> {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if matches!(&self.protocol, Protocol::Http2(http2) if http2.turn_bytes >= TURN_BYTES) {
-            context.waker().wake_by_ref();
-            return self.pause();
-        }
         let before = into.filled().len();
-        match Pin::new(&mut self.stream).poll_read(context, into)? {
-            Poll::Ready(()) => Poll::Ready(self.note(&into.filled()[before..])),
-            Poll::Pending => self.pause(),
+        while self.ready.is_empty() {
+            if matches!(&self.protocol, Protocol::Http2(http2) if http2.turn_bytes >= TURN_BYTES) {
+                context.waker().wake_by_ref();
+                return self.pause();
+            }
+            if Pin::new(&mut self.stream).poll_read(context, into)?.is_pending() {
+                return self.pause();
+            }
+            let bytes @ [_, ..] = &into.filled()[before..] else { return Poll::Ready(Ok(())) };
+            let Some(filtered) = self.filter(bytes).transpose() else { return Poll::Ready(Ok(())) };
+            into.set_filled(before);
+            self.ready = filtered?.into();
         }
+        // Splitting off everything leaves no reference to the buffer.
+        let length = self.ready.len().min(into.remaining());
+        into.put_slice(&self.ready.split_to(length));
+        Poll::Ready(Ok(()))
     }
 }
 
 impl<S: AsyncWrite + Unpin> AsyncWrite for Heads<S> {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let Self { stream, protocol, .. } = self.get_mut();
-        let Protocol::Http2(http2) = protocol else { return Pin::new(stream).poll_write_vectored(context, parts) };
-        if let Some(part) = parts.iter().find(|part| !part.is_empty()).filter(|_| !http2.long.is_empty()) {
-            return http2.poll_write_frame(Pin::new(stream), context, part);
-        }
-        let length = ready!(Pin::new(stream).poll_write_vectored(context, parts))?;
-        let mut rest = length;
-        for part in parts {
-            let written = &part[..part.len().min(rest)];
-            http2.written.scan(written, drop);
-            rest -= written.len();
-        }
-        Poll::Ready(Ok(length))
+        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
     }
 
     fn is_write_vectored(&self) -> bool {

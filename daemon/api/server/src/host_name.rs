@@ -2,7 +2,7 @@
 
 use hanse_base::id::{ClusterId, is_segment};
 use hanse_store::state::State;
-use http::Uri;
+use hanse_tunnel::request_target::RequestTarget;
 use http::header::HOST;
 use http::request::Parts;
 
@@ -10,24 +10,25 @@ use hanse_api_mount::object::reference;
 
 /// Prefixes the request's target with the logical cluster that its host names. Returns `None` for other hosts, and for
 /// paths under `/clusters/` or `/services/`.
-pub(super) fn addressed(request: &Parts, domain: &str) -> Option<Uri> {
+pub(super) fn addressed(request: &Parts, target: &RequestTarget, domain: &str) -> Option<RequestTarget> {
     let host = request
         .uri
         .host()
         .or_else(|| request.headers.get(HOST)?.to_str().ok()?.split(':').next())?
         .to_ascii_lowercase();
     let (id, rest) = host.trim_end_matches('.').split_once('.')?;
-    let target = request.uri.path_and_query()?.as_str();
+    let target = target.as_str();
     let is_placed = !target.starts_with('/') || target.starts_with("/clusters/") || target.starts_with("/services/");
-    (rest == domain && is_segment(id) && !is_placed).then(|| format!("/clusters/{id}{target}").parse().ok())?
+    (rest == domain && is_segment(id) && !is_placed)
+        .then(|| RequestTarget::parse(format!("/clusters/{id}{target}").as_bytes()))?
 }
 
 /// Rewrites the result of [`addressed`] from id to path for a mounted workspace, so that its host name reaches the
 /// mounted cluster.
-pub(super) fn entered(state: &State, uri: &Uri) -> Option<Uri> {
-    let (id, rest) = uri.path_and_query()?.as_str().strip_prefix("/clusters/")?.split_once('/')?;
+pub(super) fn entered(state: &State, target: &RequestTarget) -> Option<RequestTarget> {
+    let (id, rest) = target.as_str().strip_prefix("/clusters/")?.split_once('/')?;
     let id = ClusterId::new(id).ok().filter(|id| reference(state, id).is_some())?;
-    format!("/clusters/{}/{rest}", state.tree().path(&id)?).parse().ok()
+    RequestTarget::parse(format!("/clusters/{}/{rest}", state.tree().path(&id)?).as_bytes())
 }
 
 #[cfg(test)]
@@ -46,11 +47,9 @@ mod tests {
         ];
         for (uri, host, expected) in table {
             let (request, ()) = http::Request::get(uri).header("host", host).body(()).unwrap().into_parts();
-            assert_eq!(
-                super::addressed(&request, "ws.test").map(|uri| uri.to_string()).as_deref(),
-                expected,
-                "{host} {uri}"
-            );
+            let target = super::RequestTarget::of(&request.uri, &request.extensions);
+            let named = super::addressed(&request, &target, "ws.test");
+            assert_eq!(named.as_ref().map(super::RequestTarget::as_str), expected, "{host} {uri}");
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The HTTPS listener: TLS, HTTP/1.1 and HTTP/2, connection limits and graceful shutdown.
 
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,18 +18,18 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::activity::Activity;
 use crate::api::{Api, ReservedConnection};
-use crate::heads::{self, Heads};
+use crate::heads::{Heads, LongHeads};
 use crate::socket::Socket;
 use crate::tcp::Tcp;
-use hanse_api_authn::certificate::KeyPossession;
 use hanse_api_authn::certificate::version1::WithVersion1;
+use hanse_api_authn::certificate::{ClientCertificate, KeyPossession};
 use hanse_api_http::limits::{
     ACCEPT_PAUSE, CLOSING_TIMEOUT, ConnectionLimits, HANDSHAKE_TIMEOUT, HEADER_BYTES_MAX, HEADER_TIMEOUT, HEADERS_MAX,
     KEEPALIVE, PING_INTERVAL, PING_TIMEOUT, PULSE_INTERVAL, RECEIVE_WINDOW_BYTES, SHUTDOWN_TIMEOUT,
@@ -36,6 +37,7 @@ use hanse_api_http::limits::{
 };
 use hanse_api_http::memory::Part;
 use hanse_api_http::request_body::RequestBody;
+use hanse_api_http::response::failure;
 
 /// Certificates or keys that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -100,7 +102,7 @@ impl Api {
         mut shutdown: watch::Receiver<bool>,
     ) {
         let (mut connections, crowded) = (JoinSet::new(), watch::Sender::new(false));
-        let heads = heads::budget();
+        let heads = Arc::new(LongHeads::new(&*self.services().random));
         loop {
             // Hysteresis: each change wakes all connections, so the crowded state ends only well below the limit.
             let is_crowded = connections.len() >= limits.max - if *crowded.borrow() { limits.max / 16 } else { 0 };
@@ -154,8 +156,7 @@ struct ConnectionPermit {
     limits: ConnectionLimits,
     crowded: watch::Receiver<bool>,
     is_reserved: bool,
-    /// The listener's budget for long heads.
-    heads: Arc<Semaphore>,
+    heads: Arc<LongHeads>,
 }
 
 async fn handshake(acceptor: TlsAcceptor, stream: TcpStream, stalled: Duration) -> std::io::Result<TlsStream<Tcp>> {
@@ -181,23 +182,21 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
     let Ok(stream) = stream.inspect_err(|error| tracing::debug!(%error, "a TLS handshake failed")) else {
         return api.services().metrics.handshakes_failed.count();
     };
-    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
-    let certificate = api.services().authenticator.certificate(chain, api.services().clock.wall_ms());
+    let certificate = client_certificate(&api, &stream);
     let mut stopping = api.stopping();
     let (upgraded, mut upgrades) = mpsc::channel(1);
+    let heads = &place.heads;
     let service = service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
-        if let Some(address) = address {
-            request.extensions_mut().insert(address.ip().to_canonical());
-        }
-        if place.is_reserved {
-            request.extensions_mut().insert(ReservedConnection);
-        }
+        add_origin(request.extensions_mut(), address, place.is_reserved);
         let (api, certificate, busy) = (Arc::clone(&api), certificate.clone(), activity.begin());
         let upgrade = request.extensions_mut().remove::<OnUpgrade>().map(|upgrade| (upgrade, upgraded.clone()));
+        let malformed = heads.restore(&mut request).err().map(|error| Box::new(failure(&error, None, false)));
         // Boxed, because hyper and tokio move this future seven times.
         Box::pin(async move {
-            let mut response = api.respond(request.map(RequestBody::Incoming), certificate.as_ref()).await;
+            let mut response = match malformed {
+                None => api.respond(request.map(RequestBody::Incoming), certificate.as_ref()).await,
+                Some(refusal) => *refusal,
+            };
             if let Some((upgrade, upgraded)) = upgrade
                 && let Some(serve) = response.body_mut().take_upgrade()
             {
@@ -206,9 +205,8 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
             Ok::<_, Infallible>(response.map(|body| body.holding(busy)))
         })
     });
-    let builder = builder();
-    let mut socket = Socket::new(stream);
-    let io = Heads::new(ShortReads(socket.clone()), Arc::clone(activity), Arc::clone(&place.heads));
+    let (builder, mut socket) = (builder(), Socket::new(stream));
+    let io = Heads::new(ShortReads(socket.clone()), Arc::clone(activity), Arc::clone(heads));
     let served = builder.serve_connection_with_upgrades(TokioIo::new(io), service);
     tokio::pin!(served);
     let stopped = async {
@@ -241,6 +239,21 @@ async fn connection(api: Arc<Api>, acceptor: TlsAcceptor, stream: TcpStream, pla
         Some(Err(error)) => tracing::debug!(%error, "a connection ended with an error"),
         None => {}
     }
+}
+
+fn add_origin(extensions: &mut http::Extensions, address: Option<SocketAddr>, is_reserved: bool) {
+    if let Some(address) = address {
+        extensions.insert(address.ip().to_canonical());
+    }
+    if is_reserved {
+        extensions.insert(ReservedConnection);
+    }
+}
+
+fn client_certificate(api: &Api, stream: &TlsStream<Tcp>) -> Option<ClientCertificate> {
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let chain: Vec<Vec<u8>> = chain.iter().map(|certificate| certificate.to_vec()).collect();
+    api.services().authenticator.certificate(chain, api.services().clock.wall_ms())
 }
 
 async fn until<T>(work: impl Future<Output = T>, end: impl Future<Output = ()>) -> Option<T> {

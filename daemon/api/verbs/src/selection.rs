@@ -13,7 +13,7 @@ use hanse_store::object::Object;
 use hanse_store::state::State;
 
 use hanse_api_context::Context;
-use hanse_api_http::memory;
+use hanse_api_http::memory::{self, Held};
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Claim, Reach};
 use hanse_api_kinds::stored_object::parsed;
@@ -21,6 +21,9 @@ use hanse_api_kinds::view::View;
 
 /// Objects with their keys, in order.
 pub(crate) type Objects = Vec<(Key, Arc<Object>)>;
+
+/// The memory of a parsed selector, at most: the two bytes `a,` make a requirement.
+const PARSED_BYTES_PER_BYTE: usize = 40;
 
 /// Both selectors of a request.
 #[derive(Debug)]
@@ -33,6 +36,7 @@ pub struct Selection {
     reach: Option<Arc<Reach>>,
     /// The inactive logical clusters, which are hidden from the provider.
     inactive: BTreeSet<ClusterId>,
+    _memory: Held,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -53,8 +57,9 @@ impl Selection {
     /// Parses both selectors.
     ///
     /// # Errors
-    /// 400 with the parse error.
+    /// 400 with the parse error; those of [`memory::hold`].
     pub fn parse(kind: &Kind, label_selector: &str, field_selector: &str) -> Result<Self, ApiError> {
+        let _memory = memory::hold(|| (label_selector.len() + field_selector.len()) * PARSED_BYTES_PER_BYTE)?;
         let labels = label::Selector::parse(label_selector).map_err(ApiError::BadRequest)?;
         let fields = field::Selector::parse(kind, field_selector).map_err(ApiError::BadRequest)?;
         let of_key = |term: &str| {
@@ -68,7 +73,7 @@ impl Selection {
         } else {
             Needs::Json
         };
-        Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new() })
+        Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new(), _memory })
     }
 
     /// Excludes the objects that a provider's claim does not cover.

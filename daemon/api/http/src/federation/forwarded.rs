@@ -11,7 +11,7 @@ use hanse_base::id::ClusterId;
 
 use crate::federation::{ClientCredentials, ForwardedRequest, ForwardedResponse, Purpose, Secret};
 use crate::headers::IMPERSONATE;
-use crate::limits::{FORWARDED_HEADER_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX, TARGET_BYTES_MAX};
+use crate::limits::{FORWARDED_HEADER_BYTES_MAX, HEADER_BYTES_MAX, HEADERS_MAX, REQUEST_BYTES_MAX};
 
 /// A header frame that is malformed or exceeds a limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -169,7 +169,7 @@ fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, HeadError> 
 }
 
 fn check_head(forwarded: &ForwardedRequest) -> Result<(), HeadError> {
-    if forwarded.target.len() > TARGET_BYTES_MAX + ADDED_MAX {
+    if forwarded.target.len() > HEADER_BYTES_MAX as usize + ADDED_MAX {
         return Err(HeadError("the target is too long"));
     }
     if forwarded.body.len() > REQUEST_BYTES_MAX {
@@ -242,7 +242,7 @@ mod tests {
         let mut bytes = good.encode_head().unwrap().to_vec();
         bytes[0] = 3;
         assert!(ForwardedRequest::decode(&bytes, Bytes::new()).is_err());
-        let long = ForwardedRequest { target: "x".repeat(65 * 1024), ..good.clone() };
+        let long = ForwardedRequest { target: "x".repeat(1_100_000), ..good.clone() };
         assert!(long.encode_head().is_err());
         let token = forwarded(ClientCredentials::Token(Secret::new(&"x".repeat(1 << 20))), Purpose::Plain);
         assert_eq!(ForwardedRequest::decode(&token.encode_head().unwrap(), token.body.clone()).unwrap(), token);

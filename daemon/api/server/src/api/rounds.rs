@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, GroupId};
+use hanse_tunnel::request_target::RequestTarget;
 use http::HeaderMap;
 
 use crate::access_log::RequestInfo;
@@ -50,6 +51,7 @@ impl Api {
     pub(super) async fn attempt(
         self: &Arc<Self>,
         mut parts: http::request::Parts,
+        target: &RequestTarget,
         body: &mut RequestBody,
         certificate: Option<&ClientCertificate>,
         info: &mut RequestInfo,
@@ -59,13 +61,12 @@ impl Api {
         }
         let handshake = Handshake::of(&mut parts.headers);
         let headers = &Arc::new(std::mem::take(&mut parts.headers));
-        let (path, query) = (parts.uri.path(), parts.uri.query().unwrap_or_default());
+        let (path, query) = target.split();
         let request = self.parse(&parts.method, path, query);
         let handshake =
             handshake.filter(|_| request.as_ref().is_ok_and(|request| request.is_watch() && !request.is_tunneled()));
-        let target = parts.uri.path_and_query().map_or(path, |target| target.as_str());
         let (source, wall_ms) = (Source::Client(parts.extensions.get().copied()), self.services.clock.wall_ms());
-        let arrival = Arrival { method: &parts.method, target, headers, source, wall_ms };
+        let arrival = Arrival { method: &parts.method, target: target.as_str(), headers, source, wall_ms };
         let received = Received { arrival, headers, path, query, sender: Sender::Client(certificate) };
         match (self.rounds(&received, request, body, info).await, handshake) {
             (Ok(response), Some(handshake)) if response.status().is_success() => handshake.accept(response),

@@ -1,19 +1,18 @@
 //! Finds the frames in one direction of a connection of HTTP/2 (RFC 9113 §4.1), without copying their payloads.
 
-use bytes::Bytes;
-
-const HEAD_BYTES: usize = 9;
-/// The length of a frame `RST_STREAM`.
-pub(super) const RESET_BYTES: usize = HEAD_BYTES + 4;
+pub(super) const HEAD_BYTES: usize = 9;
+/// The longest payload of a frame: the protocol's default, which the listener keeps.
+pub(super) const PAYLOAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS: u8 = 1;
-const RST_STREAM: u8 = 3;
 const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
-const PROTOCOL_ERROR: u8 = 1;
+const PADDED: u8 = 8;
+const PRIORITY: u8 = 32;
+const PRIORITY_BYTES: usize = 5;
 
 /// The position in a sequence of frames.
-#[derive(Default)]
+#[derive(Default, Clone, Copy)]
 pub(super) struct Frames {
     head: [u8; HEAD_BYTES],
     head_bytes: usize,
@@ -21,12 +20,13 @@ pub(super) struct Frames {
     payload_bytes: usize,
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct FrameHead {
     /// Of the payload.
     pub(super) length: usize,
     kind: u8,
     flags: u8,
-    pub(super) stream: u32,
+    stream: [u8; 4],
 }
 
 impl Frames {
@@ -47,6 +47,10 @@ impl Frames {
         }
     }
 
+    pub(super) fn is_in_head(&self) -> bool {
+        self.head_bytes > 0
+    }
+
     /// Whether the next byte begins a frame.
     pub(super) fn is_between(&self) -> bool {
         self.head_bytes == 0 && self.payload_bytes == 0
@@ -60,29 +64,55 @@ impl Frames {
 
 impl FrameHead {
     fn of([high, middle, low, kind, flags, stream @ ..]: [u8; HEAD_BYTES]) -> Self {
-        let length = u32::from_be_bytes([0, high, middle, low]) as usize;
-        Self { length, kind, flags, stream: u32::from_be_bytes(stream) & (u32::MAX >> 1) }
+        Self { length: u32::from_be_bytes([0, high, middle, low]) as usize, kind, flags, stream }
     }
 
     pub(super) fn is_header_block(&self) -> bool {
         self.kind == HEADERS || self.kind == CONTINUATION
     }
 
+    /// Whether the frame begins a header block of several frames.
+    pub(super) fn begins_long_block(&self) -> bool {
+        self.kind == HEADERS && !self.ends_header_block()
+    }
+
+    pub(super) fn continues(&self, first: &Self) -> bool {
+        self.kind == CONTINUATION && self.stream == first.stream
+    }
+
     pub(super) fn ends_header_block(&self) -> bool {
         self.flags & END_HEADERS != 0
     }
+
+    /// Appends the frames of a block, for the stream that this frame has begun. They have no padding and no priority.
+    pub(super) fn write_block(&self, block: &[u8], out: &mut Vec<u8>) {
+        let mut payloads = block.chunks(PAYLOAD_BYTES_MAX).peekable();
+        let (mut kind, mut flags) = (HEADERS, self.flags & END_STREAM);
+        while let Some(payload) = payloads.next() {
+            let [.., high, middle, low] = payload.len().to_be_bytes();
+            out.extend([high, middle, low, kind, if payloads.peek().is_none() { flags | END_HEADERS } else { flags }]);
+            out.extend(self.stream);
+            out.extend_from_slice(payload);
+            (kind, flags) = (CONTINUATION, 0);
+        }
+    }
 }
 
-/// The stream that the first frame of `bytes` resets with `PROTOCOL_ERROR`.
-pub(super) fn protocol_error(bytes: &[u8]) -> Option<u32> {
-    let (head, payload) = bytes.split_first_chunk::<HEAD_BYTES>()?;
-    let head = FrameHead::of(*head);
-    (head.kind == RST_STREAM && payload.starts_with(&[0, 0, 0, PROTOCOL_ERROR])).then_some(head.stream)
-}
-
-/// A whole response with the status 414. Its header is a literal that leaves HPACK's table as it is (RFC 7541 §6.2.2),
-/// and without a body it takes nothing of a window.
-pub(super) fn url_too_long(stream: u32) -> Bytes {
-    let parts: [&[u8]; 3] = [&[0, 0, 5, HEADERS, END_STREAM | END_HEADERS], &stream.to_be_bytes(), b"\x08\x03414"];
-    parts.concat().into()
+/// The header block in a sequence of whole frames. `None` if their padding is malformed.
+pub(super) fn block(mut frames: &[u8]) -> Option<Vec<u8>> {
+    let mut block = Vec::with_capacity(frames.len());
+    while let Some((head, rest)) = frames.split_first_chunk() {
+        let head = FrameHead::of(*head);
+        let mut payload;
+        (payload, frames) = rest.split_at_checked(head.length)?;
+        if head.kind == HEADERS && head.flags & PADDED != 0 {
+            let (padding, rest) = payload.split_first()?;
+            payload = &rest[..rest.len().checked_sub(usize::from(*padding))?];
+        }
+        if head.kind == HEADERS && head.flags & PRIORITY != 0 {
+            payload = payload.get(PRIORITY_BYTES..)?;
+        }
+        block.extend_from_slice(payload);
+    }
+    Some(block)
 }

@@ -9,6 +9,7 @@ use futures_util::{FutureExt, StreamExt, stream};
 use hanse_base::id::ClusterId;
 use hanse_store::home::Home;
 use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
+use hanse_tunnel::request_target::RequestTarget;
 use http::header::{CONTENT_LENGTH, COOKIE, LOCATION, UPGRADE};
 use http::{HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -263,9 +264,10 @@ impl MountRequest<'_> {
 
     /// The client's request, with the headers that may pass.
     fn request(&self) -> Result<http::Request<Full<Bytes>>, ApiError> {
-        let built = http::Request::builder().method(&self.authenticated.method).uri(&self.target);
-        let mut built =
-            built.body(Full::new(self.body.clone())).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+        let target = RequestTarget::parse(self.target.as_bytes());
+        let mut built = http::Request::new(Full::new(self.body.clone()));
+        target.ok_or_else(|| ApiError::BadRequest("the URL is malformed".to_owned()))?.put(&mut built);
+        *built.method_mut() = self.authenticated.method.clone();
         *built.headers_mut() = http::HeaderMap::clone(&self.authenticated.headers);
         Ok(built)
     }

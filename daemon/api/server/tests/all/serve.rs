@@ -185,7 +185,8 @@ async fn a_head_of_http1_may_have_a_mebibyte() {
         (0, "x: x\r\n".repeat(6_000), 200),
         (0, format!("x: {}\r\n", "x".repeat(1_100_000)), 431),
         (0, "x: x\r\n".repeat(7_000), 431),
-        (66_000, String::new(), 414),
+        (1_040_000, String::new(), 200),
+        (1_100_000, String::new(), 431),
     ] {
         let (mut stream, query) = (connect(&server, b"http/1.1").await, "q".repeat(query_bytes));
         let head = format!("GET /version?{query} HTTP/1.1\r\nhost: localhost\r\n{padding}\r\n");
