@@ -41,6 +41,9 @@
 - reason: JSON is labelled as JSON
   paths: [headers.content-type]
   steps: {discovery: [42]}
+- reason: both refuse the result of a patch that has no kind, and upstream also warns that its metadata is unknown
+  paths: [headers.warning]
+  steps: {patch-json: [26]}
 
 # By chance
 - reason: upstream sends its last bookmark when a timer of its cache fires, and not always; Hanse sends it last
@@ -56,16 +59,13 @@
 # Not mended
 - reason: both refuse the body with the same code, and the parsers have other words
   paths: [body.message]
-  steps: {apply: [29], crd-numbers: [11], patch-json: [16, 17]}
+  steps: {apply: [29], crd-numbers: [11]}
 - reason: both refuse the object, and list other causes
   paths: [body.details.causes]
   steps: {crd-check: [4], events: [18], expressions: [1], policy: [20]}
 - reason: both refuse the path, with different codes
   paths: [status]
   steps: {clients-across: [4]}
-- reason: warnings of unknown fields come in another order, and none comes for a field of a JSON patch's operation
-  paths: [headers.warning]
-  steps: {patch-json: [26], scale: [17]}
 - reason: what Hanse's own controllers write has other managers, or none
   paths: [body.metadata.managedFields]
   steps: {managers: [1, 2, 6, 10, 15, 17]}

@@ -246,7 +246,7 @@ fn summary(bytes: &[u8]) -> String {
 }
 
 /// Unknown and duplicate fields beyond this many are not listed.
-const COMPLAINTS_MAX: usize = 100;
+pub(crate) const COMPLAINTS_MAX: usize = 100;
 const SUMMARY_BYTES: usize = 30;
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Applies JSON patches, merge patches and strategic merge patches to a stored object.
 //!
 //! Only [`strategic`] depends on the kind: it reads the descriptors. The result is not validated; the caller passes it
-//! to [`crate::decode::object::redecode`].
+//! to [`decode_result`].
 
 pub mod error;
 pub mod json_patch;
@@ -11,7 +11,8 @@ pub mod strategic;
 use serde_json::Value;
 
 use crate::cause::quote;
-use crate::decode::{FieldValidation, parse};
+use crate::decode::object::redecode;
+use crate::decode::{DecodeError, Decoded, FieldValidation, in_version, parse};
 use crate::kind::Kind;
 use error::PatchError;
 
@@ -57,32 +58,52 @@ pub struct Parsed {
     pub patch_type: PatchType,
     /// The patch.
     pub patch: Value,
-    /// Texts for `Warning` headers about duplicate keys.
-    pub warnings: Vec<String>,
+    /// The patch's own duplicate and unknown fields.
+    warnings: Vec<String>,
+    validation: FieldValidation,
 }
 
 /// Parses the body of a patch.
 ///
 /// # Errors
-/// The JSON is malformed, or it has duplicate keys and validation is strict.
+/// The JSON is malformed, or a JSON patch is no list of operations.
 pub fn parse_body(patch_type: PatchType, body: &[u8], validation: FieldValidation) -> Result<Parsed, PatchError> {
-    let (patch, duplicates) = parse(body).map_err(|message| {
+    let is_checked = validation != FieldValidation::Ignore;
+    let malformed = |message: String| {
         PatchError::Malformed(match patch_type {
             PatchType::Merge => format!("error decoding patch: {message}"),
+            PatchType::Json if is_checked => format!("error decoding patch: {message}"),
             PatchType::Json | PatchType::Strategic => message,
         })
-    })?;
-    let prefix = if patch_type == PatchType::Json { "json patch " } else { "" };
-    let warnings: Vec<String> = match validation {
-        FieldValidation::Ignore => Vec::new(),
-        FieldValidation::Warn | FieldValidation::Strict => {
-            duplicates.iter().map(|path| format!("{prefix}duplicate field {}", quote(path))).collect()
-        }
     };
-    if validation == FieldValidation::Strict && !warnings.is_empty() {
-        return Err(PatchError::Malformed(format!("strict decoding error: {}", warnings.join(", "))));
+    let (patch, duplicates) = parse(body).map_err(malformed)?;
+    let mut warnings: Vec<String> =
+        duplicates.iter().filter(|_| is_checked).map(|path| format!("duplicate field {}", quote(path))).collect();
+    if patch_type == PatchType::Json && is_checked {
+        let unknown = json_patch::unknown_fields(&patch).map_err(malformed)?;
+        warnings.extend(unknown.iter().map(|path| format!("unknown field {}", quote(path))));
+        warnings.iter_mut().for_each(|warning| warning.insert_str(0, "json patch "));
     }
-    Ok(Parsed { patch_type, patch, warnings })
+    Ok(Parsed { patch_type, patch, warnings, validation })
+}
+
+/// Decodes the result of a patch. The warnings are those of the patch, and then those of the result.
+///
+/// # Errors
+/// The result is no object of the kind, or validation is strict and there is a warning.
+pub fn decode_result(kind: &Kind, patched: &Value, parsed: &Parsed) -> Result<Decoded, DecodeError> {
+    let is_strict = parsed.validation == FieldValidation::Strict;
+    let mut decoded = redecode(kind, patched, if is_strict { FieldValidation::Warn } else { parsed.validation })?;
+    // Upstream's patches write the keys of an object in alphabetical order.
+    if kind.custom().is_none() {
+        decoded.warnings.sort();
+    }
+    decoded.warnings.splice(..0, parsed.warnings.iter().cloned());
+    if is_strict && !decoded.warnings.is_empty() {
+        let why = format!("strict decoding error: {}", decoded.warnings.join(", "));
+        return Err(DecodeError::Strict { what: in_version(&kind.kind, &kind.version, &kind.kind), why });
+    }
+    Ok(decoded)
 }
 
 /// Applies a patch to an object of this kind, in the served version.

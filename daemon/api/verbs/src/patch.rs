@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
 use hanse_schema::convert::{from_stored, to_stored};
-use hanse_schema::decode::object::redecode;
-use hanse_schema::decode::{DecodeError, FieldValidation};
-use hanse_schema::patch::{Parsed, PatchType, apply, parse_body};
+use hanse_schema::decode::DecodeError;
+use hanse_schema::patch::{Parsed, PatchType, apply, decode_result, parse_body};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde_json::Value;
@@ -53,7 +52,6 @@ pub(crate) fn misfit(patched: &Value, error: &DecodeError) -> ApiError {
 /// A parsed patch.
 pub struct Patch {
     parsed: Parsed,
-    validation: FieldValidation,
 }
 
 impl Patch {
@@ -84,7 +82,7 @@ impl Patch {
     /// 415 for a type that the kind does not support, 400 for a malformed patch.
     pub fn parse(call: &Call<'_>, body: &[u8], options: &WriteOptions) -> Result<Self, ApiError> {
         let validation = options.field_validation;
-        Ok(Self { parsed: parse_body(Self::type_of(call)?, body, validation)?, validation })
+        Ok(Self { parsed: parse_body(Self::type_of(call)?, body, validation)? })
     }
 
     /// The `resourceVersion` that a merge patch specifies; empty if none.
@@ -107,11 +105,10 @@ impl Patch {
         {
             agree_on_name(&Value::Null, call.name()?)?;
         }
-        let decoded = redecode(call.kind, &patched, self.validation).map_err(|error| misfit(&patched, &error))?;
+        let decoded = decode_result(call.kind, &patched, &self.parsed).map_err(|error| misfit(&patched, &error))?;
         let mut object = to_stored(call.kind, decoded.value);
         agree_on_namespace(call, &mut object)?;
         agree_on_name(&object, call.name()?)?;
-        let warnings = self.parsed.warnings.iter().cloned().chain(decoded.warnings).collect();
-        Ok(Desired { object, warnings, managed: false })
+        Ok(Desired { object, warnings: decoded.warnings, managed: false })
     }
 }

@@ -3,11 +3,10 @@
 
 use bytes::Bytes;
 use hanse_schema::cause::Cause;
-use hanse_schema::decode::object::redecode;
 use hanse_schema::kind::Scale;
 use hanse_schema::kinds::SCALE;
 use hanse_schema::metadata;
-use hanse_schema::patch::{PatchType, apply, parse_body};
+use hanse_schema::patch::{PatchType, apply, decode_result, parse_body};
 use hanse_schema::types::autoscaling;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
@@ -78,9 +77,8 @@ async fn patch(call: &Call<'_>, scale: &Scale, body: Bytes) -> Result<Response, 
     let patch = parse_body(patch_type, &body, options.field_validation)?;
     write(call, scale, &options, |old| {
         let patched = apply(&SCALE, &to_change(scale, old)?, &patch)?;
-        let decoded = redecode(&SCALE, &patched, options.field_validation).map_err(|error| misfit(&patched, &error))?;
-        let warnings = patch.warnings.iter().cloned().chain(decoded.warnings).collect();
-        Ok(Desired { object: decoded.value, warnings, managed: false })
+        let decoded = decode_result(&SCALE, &patched, &patch).map_err(|error| misfit(&patched, &error))?;
+        Ok(Desired { object: decoded.value, warnings: decoded.warnings, managed: false })
     })
     .await
 }

@@ -5,6 +5,7 @@
 use serde_json::{Map, Value};
 
 use super::error::PatchError;
+use crate::decode::COMPLAINTS_MAX;
 use crate::json::{VALUES_MAX, depth};
 
 /// A patch may have this many operations.
@@ -80,23 +81,49 @@ fn values(value: &Value) -> usize {
 }
 
 fn operations(patch: &Value) -> Result<Vec<&Map<String, Value>>, String> {
-    let wrong = |found: &Value, wanted: &str| {
-        let found = match found {
-            Value::Null | Value::Object(_) => "object",
-            Value::Bool(_) => "bool",
-            Value::Number(_) => "number",
-            Value::String(_) => "string",
-            Value::Array(_) => "array",
-        };
-        format!("json: cannot unmarshal {found} into Go value of type jsonpatch.{wanted}")
-    };
+    objects(patch, "jsonpatch.Patch", "jsonpatch.Operation")
+}
+
+/// The items of a patch. An error names Go's type of the list or of an item.
+fn objects<'a>(patch: &'a Value, list: &str, item: &str) -> Result<Vec<&'a Map<String, Value>>, String> {
+    let wrong = |found, wanted| format!("json: cannot unmarshal {} into Go value of type {wanted}", type_name(found));
     match patch {
         Value::Null => Ok(Vec::new()),
-        Value::Array(items) => {
-            items.iter().map(|item| item.as_object().ok_or_else(|| wrong(item, "Operation"))).collect()
-        }
-        other => Err(wrong(other, "Patch")),
+        Value::Array(items) => items.iter().map(|own| own.as_object().ok_or_else(|| wrong(own, item))).collect(),
+        other => Err(wrong(other, list)),
     }
+}
+
+const fn type_name(value: &Value) -> &'static str {
+    match value {
+        Value::Null | Value::Object(_) => "object",
+        Value::Bool(_) => "bool",
+        Value::Number(_) => "number",
+        Value::String(_) => "string",
+        Value::Array(_) => "array",
+    }
+}
+
+/// The paths of the first fields that no operation has. Upstream checks this unless `fieldValidation` is `Ignore`.
+pub(super) fn unknown_fields(patch: &Value) -> Result<Vec<String>, String> {
+    let mut unknown = Vec::new();
+    for (index, operation) in objects(patch, "[]handlers.jsonPatchOp", "handlers.jsonPatchOp")?.into_iter().enumerate()
+    {
+        for (name, value) in operation {
+            match (name.as_str(), value) {
+                ("value", _) | ("op" | "path" | "from", Value::String(_) | Value::Null) => {}
+                ("op" | "path" | "from", _) => {
+                    let found = type_name(value);
+                    return Err(format!(
+                        "json: cannot unmarshal {found} into Go struct field jsonPatchOp.{name} of type string"
+                    ));
+                }
+                _ if unknown.len() < COMPLAINTS_MAX => unknown.push(format!("[{index}].{name}")),
+                _ => {}
+            }
+        }
+    }
+    Ok(unknown)
 }
 
 struct Document {
