@@ -57,9 +57,6 @@
   steps: {namespaces: [17]}
 
 # Not mended
-- reason: both refuse the body with the same code, and the parsers have other words
-  paths: [body.message]
-  steps: {apply: [29], crd-numbers: [11]}
 - reason: both refuse the object, and list other causes
   paths: [body.details.causes]
   steps: {crd-check: [4], events: [18], expressions: [1], policy: [20]}

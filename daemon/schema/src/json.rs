@@ -51,6 +51,11 @@ pub(crate) fn words(malformed: Malformed, text: &str) -> String {
         Malformed::Deep => "exceeded max depth".to_owned(),
         Malformed::Large => TOO_MANY_VALUES.to_owned(),
         Malformed::Syntax => complaint(text.as_bytes()),
+        Malformed::Overflow => {
+            let mut words = text.split(|c: char| c.is_ascii_whitespace() || "[]{}:,".contains(c));
+            let literal = words.find(|word| word.parse().is_ok_and(f64::is_infinite)).unwrap_or_default();
+            format!("json: cannot unmarshal number {literal} into Go value of type float64")
+        }
     }
 }
 

@@ -23,6 +23,8 @@ pub(crate) enum Malformed {
     Deep,
     /// Holds more than [`super::VALUES_MAX`] values.
     Large,
+    /// Holds a number that is too large for a float.
+    Overflow,
 }
 
 /// Paths of duplicate keys.
@@ -425,7 +427,7 @@ fn number(literal: &str) -> Result<Number, Malformed> {
     if let Ok(number) = literal.parse::<i64>() {
         return Ok(number.into());
     }
-    literal.parse::<f64>().ok().and_then(Number::from_f64).ok_or(Malformed::Syntax)
+    literal.parse::<f64>().ok().and_then(Number::from_f64).ok_or(Malformed::Overflow)
 }
 
 #[cfg(test)]

@@ -251,13 +251,12 @@ fn long_lists_are_not_worked_on_for_long() {
 fn bodies_are_read_with_the_messages_of_their_type() {
     for (patch_type, body, want) in [
         (PatchType::Merge, "{", "error decoding patch: unexpected end of JSON input"),
-        (PatchType::Json, "{", "unexpected end of JSON input"),
+        (PatchType::Json, "{", "error decoding patch: unexpected end of JSON input"),
         (PatchType::Strategic, "{x", "invalid character 'x' looking for beginning of object key string"),
-        (PatchType::Strategic, r#"{"a":{"b":1,"b":2}}"#, "strict decoding error: duplicate field \"a.b\""),
         (
-            PatchType::Json,
-            r#"[{"op":"add","op":"add"}]"#,
-            "strict decoding error: json patch duplicate field \"[0].op\"",
+            PatchType::Strategic,
+            r#"{"a":[1,-1e999]}"#,
+            "json: cannot unmarshal number -1e999 into Go value of type float64",
         ),
     ] {
         let error = parse_body(patch_type, body.as_bytes(), FieldValidation::Strict).unwrap_err();

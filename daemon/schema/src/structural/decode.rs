@@ -50,6 +50,10 @@ pub(crate) fn read(
         Ok(Value::Object(map)) => map,
         Ok(Value::Null) => Map::new(),
         Ok(_) => return Err(untyped::not_an_object(target.kind, &text)),
+        Err(Malformed::Overflow) => {
+            let what = in_version(target.kind, &target.api_version, target.kind);
+            return Err(DecodeError::Mistyped { what, why: crate::json::words(Malformed::Overflow, &text) });
+        }
         Err(malformed) => return Err(untyped::malformed(target.kind, &text, malformed)),
     };
     let identity = Identity::of(&map, target, &text)?;
@@ -237,7 +241,7 @@ fn number(literal: &str) -> Result<Number, Malformed> {
     if let Ok(integer) = literal.parse::<i64>() {
         return Ok(integer.into());
     }
-    literal.parse::<f64>().ok().and_then(canonical_number).ok_or(Malformed::Syntax)
+    literal.parse::<f64>().ok().and_then(canonical_number).ok_or(Malformed::Overflow)
 }
 
 /// Unknown and duplicate fields beyond this many are not listed.

@@ -79,6 +79,9 @@ fn classify(info: &str) -> (Broken, &str) {
         "misplaced bracket" | r#""-" is only valid inside a block"# => {
             return (Broken::Grammar, "did not find expected node content");
         }
+        "while parsing a flow sequence, expected ',' or ']'" => {
+            return (Broken::Grammar, "did not find expected ',' or ']'");
+        }
         "invalid trailing content after double-quoted scalar" => {
             return (Broken::Grammar, "did not find expected key");
         }
