@@ -57,9 +57,6 @@
   steps: {namespaces: [17]}
 
 # Not mended
-- reason: both refuse the object, and list other causes
-  paths: [body.details.causes]
-  steps: {crd-check: [4], events: [18], expressions: [1], policy: [20]}
 - reason: both refuse the path, with different codes
   paths: [status]
   steps: {clients-across: [4]}

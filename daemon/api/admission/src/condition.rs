@@ -38,9 +38,7 @@ impl Conditions {
     /// Appends the expressions' compile errors to `causes`.
     pub(crate) fn causes(&self, field: &str, causes: &mut Vec<Cause>) {
         for (index, expression) in self.expressions.iter().enumerate() {
-            if let Some(fault) = expression.fault().filter(|_| !expression.source().trim().is_empty()) {
-                causes.push(Cause::invalid(format!("{field}[{index}].expression"), expression.source(), fault));
-            }
+            causes.extend(expression.cause(format!("{field}[{index}].expression")));
         }
     }
 

@@ -11,6 +11,7 @@ use hanse_cel::environment::Environment;
 use hanse_cel::program::{CompileError, Program};
 use hanse_cel::ty::Type;
 use hanse_cel::value::Value;
+use hanse_schema::cause::{Cause, CauseReason};
 
 use crate::activation::Activation;
 
@@ -29,6 +30,8 @@ pub(crate) struct Expression {
     program: Result<Program, String>,
     /// The nesting depth.
     depth: usize,
+    /// Whether the error is that of a constant subexpression.
+    has_failing_constant: bool,
 }
 
 /// The cost budget is exhausted, so evaluation stops.
@@ -39,12 +42,14 @@ pub(crate) struct OutOfBudget;
 impl Expression {
     /// Compiles `source`, whose type must be one of `result`.
     pub(crate) fn compile(environment: &Environment, source: &str, result: &[Type]) -> Self {
-        let program = Program::compile(environment, source, result).map_err(|error| match error {
+        let program = Program::compile(environment, source, result);
+        let has_failing_constant = matches!(program, Err(CompileError::Constant(_)));
+        let program = program.map_err(|error| match error {
             CompileError::Problems(problems) => format!("compilation failed: {problems}"),
             other => other.to_string(),
         });
         let depth = program.as_ref().map_or(0, |program| depth(program.expression()));
-        Self { source: source.to_owned(), program, depth }
+        Self { source: source.to_owned(), program, depth, has_failing_constant }
     }
 
     /// The source text.
@@ -55,6 +60,15 @@ impl Expression {
     /// The compile error, if any.
     pub(crate) fn fault(&self) -> Option<&str> {
         self.program.as_ref().err().map(String::as_str)
+    }
+
+    /// The compile error as a validation error. The kind's own validation reports an empty expression.
+    pub(crate) fn cause(&self, field: String) -> Option<Cause> {
+        let fault = self.fault().filter(|_| !self.source.trim().is_empty())?;
+        Some(match self.has_failing_constant {
+            true => Cause { reason: CauseReason::Internal, field, message: format!("Internal error: {fault}") },
+            false => Cause::invalid(field, &self.source, fault),
+        })
     }
 
     /// The result type; `dyn` if compilation failed.

@@ -33,7 +33,7 @@ mod matching;
 mod people_rules;
 mod permission;
 pub mod platform_roles;
-mod policy;
+pub mod policy;
 pub mod quota;
 mod reinvocation;
 pub mod reserved_keys;
@@ -169,11 +169,6 @@ impl Admission {
         permission::check(context, operation).await?;
         platform_roles::check(context, &operation.object, &operation.old).await?;
         workspace_limits::check(context, cluster, operation, &state)?;
-        let causes = policy::check::causes(context.kind, context.subresource, &operation.object, &operation.old);
-        if !causes.is_empty() {
-            let name = metadata::name(&operation.object);
-            return Err(ApiError::invalid(&context.kind.group, &context.kind.kind, name, causes));
-        }
         let mut warnings = Warnings::of(context);
         if let Some(why) =
             kcp_rules::warning(context, &operation.object).or_else(|| quota::warning(context, &operation.object))

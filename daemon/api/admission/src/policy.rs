@@ -1,6 +1,6 @@
 //! CEL admission policies. A policy holds the expressions. Its bindings select the requests and the parameters.
 
-pub(crate) mod check;
+pub mod check;
 mod mutating;
 mod params;
 pub(crate) mod status;

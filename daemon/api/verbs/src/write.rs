@@ -23,6 +23,7 @@ use crate::call::Call;
 use crate::delete_options::DeleteOptions;
 use crate::managed_fields::Manager;
 use hanse_api_admission::Operation;
+use hanse_api_admission::policy;
 use hanse_api_admission::write_rules::{self, AFTER_ADMISSION};
 use hanse_api_authn::user::User;
 use hanse_api_http::memory;
@@ -161,10 +162,11 @@ impl<'a> Write<'a> {
         if old.is_none() {
             hanse_api_export::write::may_create(call, object)?;
         }
-        let causes = match old {
+        let mut causes = match old {
             Some(old) => validate::update(call.kind, call.subresource, object, old),
             None => validate::create(call.kind, object),
         };
+        causes.extend(policy::check::causes(call.kind, call.subresource, object, &operation.old));
         if !causes.is_empty() {
             return Err(ApiError::invalid(&call.kind.group, &call.kind.kind, metadata::name(object), causes));
         }

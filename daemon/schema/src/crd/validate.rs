@@ -161,9 +161,11 @@ fn stored_versions(crd: &Value, view: &View<'_>, findings: &mut Findings) {
         });
         return;
     }
+    // As upstream, a stored version counts only for the first of two versions with its name.
+    let mut unmatched: BTreeSet<&str> = stored.iter().copied().collect();
     for version in &view.versions {
         let name = version.props.text("name");
-        if version.props.flag("storage") && !stored.contains(&name) {
+        if !unmatched.remove(name) && version.props.flag("storage") {
             let all = Value::from(stored.clone());
             let detail = format!("must have the storage version {name}");
             findings.add(|| about(CauseReason::Invalid, FIELD.to_owned(), &all, &detail));

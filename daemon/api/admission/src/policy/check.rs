@@ -13,7 +13,8 @@ use crate::policy::{Policy, VARIABLES_MAX};
 
 /// Returns the validation errors of a new or changed object. `old` is the stored object, or null for a creation. An
 /// unchanged `spec` or `webhooks` is not checked again.
-pub(crate) fn causes(kind: &Kind, subresource: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
+#[must_use]
+pub fn causes(kind: &Kind, subresource: Subresource, object: &Value, old: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
     if kind.group != "admissionregistration.k8s.io" || subresource != Subresource::Object {
         return causes;
@@ -48,12 +49,7 @@ fn policy(spec: &Value, causes: &mut Vec<Cause>) {
     }
     let policy = Policy::compile("", spec);
     policy.conditions.causes("spec.matchConditions", causes);
-    let mut look = |field: String, expression: &Expression| {
-        // The kind's own validation reports an empty expression.
-        if let Some(fault) = expression.fault().filter(|_| !expression.source().trim().is_empty()) {
-            causes.push(Cause::invalid(field, expression.source(), fault));
-        }
-    };
+    let mut look = |field: String, expression: &Expression| causes.extend(expression.cause(field));
     for (index, variable) in policy.variables.iter().enumerate() {
         look(format!("spec.variables[{index}].expression"), &variable.expression);
     }
