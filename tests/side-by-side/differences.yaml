@@ -44,6 +44,12 @@
 - reason: both refuse the result of a patch that has no kind, and upstream also warns that its metadata is unknown
   paths: [headers.warning]
   steps: {patch-json: [26]}
+- reason: a quota is a precondition of each write, so only the controller of quotas writes `status.used`
+  paths: [body.metadata.managedFields]
+  steps: {managers: [10]}
+- reason: the commit that creates a CRD also establishes it, so no second writer owns its status
+  paths: [body.metadata.managedFields]
+  steps: {managers: [17]}
 
 # By chance
 - reason: upstream sends its last bookmark when a timer of its cache fires, and not always; Hanse sends it last
@@ -60,9 +66,6 @@
 - reason: both refuse the path, with different codes
   paths: [status]
   steps: {clients-across: [4]}
-- reason: what Hanse's own controllers write has other managers, or none
-  paths: [body.metadata.managedFields]
-  steps: {managers: [1, 2, 6, 10, 15, 17]}
 - reason: a required list that is empty is [], not null
   paths: [body.rules, body.spec.limits]
   steps: {rbac: [10], update: [20, 21]}

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
@@ -13,6 +14,7 @@ use hanse_store::txn::Precondition;
 use serde_json::Value;
 
 use crate::batch::Batch;
+use crate::managed::{CONTROLLER_MANAGER, Write};
 use crate::object::{Condition, draft, fields_of, parse, set_condition};
 use crate::remaining::RemainingObjects;
 use crate::task::{Now, Step, Task};
@@ -63,7 +65,7 @@ fn finalize(key: &Key, namespace: &Arc<Object>, (batch, wall_ms): (&mut Batch, u
     let changed =
         set_conditions(&mut value, &RemainingObjects::default(), wall_ms) | mark_terminating(&mut value) | finalized;
     if changed {
-        batch.replace(key, namespace, draft(&value));
+        batch.replace(key, namespace, draft(&with_manager(namespace, value, wall_ms)));
     }
     changed
 }
@@ -73,9 +75,16 @@ fn report(key: &Key, namespace: &Arc<Object>, remaining: &RemainingObjects, batc
     let mut value = parse(&namespace.bytes());
     let changed = set_conditions(&mut value, remaining, wall_ms) | mark_terminating(&mut value);
     if changed {
-        batch.replace(key, namespace, draft(&value));
+        batch.replace(key, namespace, draft(&with_manager(namespace, value, wall_ms)));
     }
     changed
+}
+
+/// Records this controller as the manager of the status that it has changed.
+fn with_manager(stored: &Object, mut value: Value, wall_ms: u64) -> Value {
+    let write = Write { resource: ("", NAMESPACES), part: Subresource::Status, manager: CONTROLLER_MANAGER, wall_ms };
+    write.update(Some(&parse(&stored.bytes())), &mut value);
+    value
 }
 
 /// Sets the phase to `Terminating`. Returns whether it changed.

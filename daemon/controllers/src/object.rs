@@ -45,9 +45,10 @@ pub(crate) fn begin_deletion(object: &mut Value, wall_ms: u64) {
     metadata::begin_deletion(object, &written_time(wall_ms));
 }
 
-/// Sets a list of the metadata; an empty one is left out.
+/// Sets `finalizers` or `ownerReferences`; an empty list is left out. Managers lose the items that are removed.
 pub(crate) fn set_list(object: &mut Value, field: &str, list: Vec<Value>) {
     let fields = fields_of(object, "metadata");
+    hanse_schema::apply::forget_removed_items(fields, field, &list);
     if list.is_empty() {
         fields.shift_remove(field);
     } else {

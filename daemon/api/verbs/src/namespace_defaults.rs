@@ -39,6 +39,8 @@ pub struct Plain<'a> {
     pub label: Option<(&'a str, &'a str)>,
     /// An annotation in addition to that of its logical cluster.
     pub annotation: Option<(&'a str, &'a str)>,
+    /// The `fieldsV1` that upstream's controller owns, as JSON; empty for no manager.
+    pub managed: &'a str,
     /// The fields after `metadata`, as JSON; empty for none.
     pub fields: &'a str,
 }
@@ -58,6 +60,7 @@ impl NamespaceTemplate<'_> {
                 kind: "ConfigMap",
                 name: ROOT_CA,
                 annotation: Some(("kubernetes.io/description", ABOUT)),
+                managed: r#"{"f:data":{".":{},"f:ca.crt":{}},"f:metadata":{"f:annotations":{".":{},"f:kubernetes.io/description":{}}}}"#,
                 fields: &format!(r#""data":{{"ca.crt":{}}}"#, quoted(self.root_ca)),
                 ..core()
             };
@@ -71,7 +74,7 @@ impl NamespaceTemplate<'_> {
     /// # Errors
     /// Only when the object breaks a limit.
     pub fn object(&self, plain: &Plain<'_>, random: &dyn Random) -> Result<(Key, Draft), ApiError> {
-        let Plain { resource, kind, api_version, namespace, name, label, annotation, fields } = *plain;
+        let Plain { resource, kind, api_version, namespace, name, label, annotation, managed, fields } = *plain;
         let key = Key::new(resource, self.cluster, namespace, name);
         let key = key.map_err(|error| ApiError::Internal(error.to_string()))?;
         let mut text = String::with_capacity(512 + fields.len());
@@ -96,7 +99,14 @@ impl NamespaceTemplate<'_> {
         if let Some((key, value)) = annotation {
             text.extend([",", &quoted(key), ":", &quoted(value)]);
         }
-        text.extend(["}}", if fields.is_empty() { "" } else { "," }, fields, "}"]);
+        text.push('}');
+        if !managed.is_empty() {
+            let manager =
+                r#","managedFields":[{"manager":"kube-controller-manager","operation":"Update","apiVersion":""#;
+            text.extend([manager, api_version, r#"","time":"#, &quoted(self.now)]);
+            text.extend([r#","fieldsType":"FieldsV1","fieldsV1":"#, managed, "}]"]);
+        }
+        text.extend(["}", if fields.is_empty() { "" } else { "," }, fields, "}"]);
         let labels = label.map(|(key, value)| (key.into(), value.into())).into_iter().collect();
         let draft = Draft { bytes: text.into(), revision_at, labels, ..Draft::default() };
         Ok((key, stored_object::within_limit(draft)?))

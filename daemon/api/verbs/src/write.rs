@@ -71,10 +71,18 @@ impl<'a> Write<'a> {
     ) -> Result<Self, ApiError> {
         let Desired { mut object, managed, mut warnings } = desired;
         call.warnings.add(&warnings);
-        ready(call, &mut object, old.as_ref());
+        default::defaults(call.kind, &mut object);
+        match &old {
+            Some(old) => ready_changed(call, &mut object, old),
+            None => metadata::of_mut(&mut object).into_iter().for_each(metadata::wipe_system_fields),
+        }
         memory::reserve_object(&object)?;
         if !managed {
             Manager::new(call, options).update(old.as_ref(), &mut object).await;
+        }
+        // The creator owns nothing that the server adds.
+        if old.is_none() {
+            ready_new(call, &mut object);
         }
         annotate(call, &mut object);
         let mut operation = match old {
