@@ -66,9 +66,6 @@
 - reason: both refuse the path, with different codes
   paths: [status]
   steps: {clients-across: [4]}
-- reason: a required list that is empty is [], not null
-  paths: [body.rules, body.spec.limits]
-  steps: {rbac: [10], update: [20, 21]}
 - reason: subresources are listed in another order, and a built-in kind repeats its group and version
   paths: ["body.resources[boats/*]", body.items*responseKind, body.items*subresources]
   steps: {discovery: [14, 19]}

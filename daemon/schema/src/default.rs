@@ -100,6 +100,34 @@ pub(crate) fn namespace_update(object: &mut Value, _: &Value, _: Subresource) {
     namespace(object);
 }
 
+/// Coordinated leader election is off, as upstream by default. So a Lease cannot begin to use its fields.
+pub(crate) fn lease_update(object: &mut Value, old: &Value, _: Subresource) {
+    for field in ["strategy", "preferredHolder"] {
+        if let (Some(Value::Object(spec)), None) = (object.get_mut("spec"), old["spec"].get(field)) {
+            spec.shift_remove(field);
+        }
+    }
+}
+
+/// As in an update.
+pub(crate) fn lease_create(object: &mut Value) {
+    lease_update(object, &Value::Null, Subresource::Object);
+}
+
+/// The lists that may be empty and are never omitted. Upstream stores them as protobuf, and so returns null for `[]`.
+pub(crate) fn null_lists(object: &mut Value) {
+    for path in ["/rules", "/spec/limits"] {
+        if let Some(list) = object.pointer_mut(path).filter(|list| list.as_array().is_some_and(Vec::is_empty)) {
+            *list = Value::Null;
+        }
+    }
+}
+
+/// As at creation.
+pub(crate) fn null_lists_update(object: &mut Value, _: &Value, _: Subresource) {
+    null_lists(object);
+}
+
 /// Merges `stringData` into `data`, and defaults the type to `Opaque`.
 pub(crate) fn secret(object: &mut Value) {
     let Some(map) = object.as_object_mut() else { return };

@@ -130,6 +130,8 @@ pub(super) fn limit_range() -> Kind {
         create_on_update: true,
         rules: &Rules {
             default: default::limit_range::limit_range,
+            create: default::null_lists,
+            update: default::null_lists_update,
             validate: validate::limit_range::limit_range,
             ..NO_RULES
         },

@@ -1,6 +1,7 @@
 //! The Lease kind, used for leader election.
 
 use super::{NO_RULES, age, column, core_kind, name};
+use crate::default;
 use crate::kind::{Cell, Kind, Rules};
 use crate::table::lease_holder;
 use crate::types::coordination;
@@ -16,7 +17,12 @@ pub(super) fn lease() -> Kind {
         standard_finalizers: false,
         create_on_update: true,
         unconditional_update: false,
-        rules: &Rules { validate: validate::lease::lease, ..NO_RULES },
+        rules: &Rules {
+            create: default::lease_create,
+            update: default::lease_update,
+            validate: validate::lease::lease,
+            ..NO_RULES
+        },
         ..core_kind("Lease", &coordination::LEASE)
     }
 }

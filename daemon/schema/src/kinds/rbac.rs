@@ -13,7 +13,12 @@ pub(super) fn role() -> Kind {
         singular: "role".into(),
         columns: vec![name(), created()],
         storage: (GROUP.into(), "roles".into()),
-        rules: &Rules { validate: validate::rbac::role, ..NO_RULES },
+        rules: &Rules {
+            create: default::null_lists,
+            update: default::null_lists_update,
+            validate: validate::rbac::role,
+            ..NO_RULES
+        },
         ..rbac_kind("Role", &rbac::ROLE)
     }
 }
@@ -25,7 +30,12 @@ pub(super) fn cluster_role() -> Kind {
         namespaced: false,
         columns: vec![name(), created()],
         storage: (GROUP.into(), "clusterroles".into()),
-        rules: &Rules { validate: validate::rbac::cluster_role, ..NO_RULES },
+        rules: &Rules {
+            create: default::null_lists,
+            update: default::null_lists_update,
+            validate: validate::rbac::cluster_role,
+            ..NO_RULES
+        },
         ..rbac_kind("ClusterRole", &rbac::CLUSTER_ROLE)
     }
 }

@@ -181,11 +181,21 @@ fn leases_are_held_to_their_rules() {
         &[
             "spec.leaseDurationSeconds: Invalid value: 0: must be greater than 0",
             "spec.leaseTransitions: Invalid value: -1: must be greater than or equal to 0",
-            "spec.preferredHolder: Forbidden: may only be specified if `strategy` is defined",
         ],
     );
-    check_create(
+    // Only a Lease that has stored these fields keeps them.
+    let old = json!({"spec": {"strategy": "a/b", "preferredHolder": "a"}});
+    check_update(
         "Lease",
+        Subresource::Object,
+        old.clone(),
+        json!({"spec": {"preferredHolder": "x"}}),
+        &["spec.preferredHolder: Forbidden: may only be specified if `strategy` is defined"],
+    );
+    check_update(
+        "Lease",
+        Subresource::Object,
+        old,
         json!({"spec": {"strategy": "x"}}),
         &["spec.strategy.strategy: Unsupported value: \"x\": supported values: \"OldestEmulationVersion\""],
     );
