@@ -63,9 +63,6 @@
   steps: {namespaces: [17]}
 
 # Not mended
-- reason: both refuse the path, with different codes
-  paths: [status]
-  steps: {clients-across: [4]}
 - reason: subresources are listed in another order, and a built-in kind repeats its group and version
   paths: ["body.resources[boats/*]", body.items*responseKind, body.items*subresources]
   steps: {discovery: [14, 19]}

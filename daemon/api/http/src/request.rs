@@ -586,8 +586,9 @@ fn verb_of(method: &http::Method, named: bool, watch: bool, watch_prefix: bool) 
         _ if watch_prefix => Err(ApiError::MethodNotServed),
         // A POST with a name addresses a subresource. The kind later determines whether that subresource exists.
         ("POST", _) => Ok(Verb::Create),
-        ("PUT", true) => Ok(Verb::Update),
-        ("PATCH", true) => Ok(Verb::Patch),
+        // Without a name, the kind decides which error these get.
+        ("PUT", _) => Ok(Verb::Update),
+        ("PATCH", _) => Ok(Verb::Patch),
         ("DELETE", true) => Ok(Verb::Delete),
         ("DELETE", false) => Ok(Verb::DeleteCollection),
         _ => Err(ApiError::MethodNotServed),
@@ -708,8 +709,7 @@ mod tests {
             ("GET /clusters/root/api/v1/configmaps/a/b/c", 404),
             ("GET /clusters/root/api/v1/configmaps?watch=%zz", 400),
             ("POST /clusters/root/apis", 405),
-            ("PUT /clusters/root/api/v1/configmaps", 405),
-            ("PATCH /clusters/root/api/v1/configmaps", 405),
+            ("PUT /clusters/root/api/v1/watch/configmaps", 405),
             ("HEAD /clusters/root/api/v1/configmaps/x", 405),
             ("OPTIONS /clusters/root/api/v1/configmaps/x", 405),
         ];

@@ -416,11 +416,14 @@ fn check_shape(kind: &Kind, subresource: Subresource, path: &ResourcePath) -> Re
         verb if subresource == Subresource::Finalize => in_namespace && verb == Verb::Update,
         verb if subresource == Subresource::Token => in_namespace && verb == Verb::Create,
         Verb::Get if path.subresource.is_some() => in_namespace,
-        Verb::Update | Verb::Patch => in_namespace,
+        Verb::Update | Verb::Patch => in_namespace && path.name.is_some(),
         Verb::Get | Verb::Delete => in_namespace && path.subresource.is_none(),
         Verb::Create | Verb::DeleteCollection => in_namespace && path.name.is_none(),
         Verb::List | Verb::Watch => true,
     };
+    if kind.custom().is_some() && path.name.is_none() && matches!(path.verb, Verb::Update | Verb::Patch) {
+        return Err(ApiError::BadRequest("name must be provided".to_owned()));
+    }
     if !fits && kind.custom().is_some() {
         return Err(ApiError::MethodNotAllowed(
             Subject::new(&path.group, &path.resource, ""),

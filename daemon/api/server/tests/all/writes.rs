@@ -275,3 +275,16 @@ async fn a_moved_and_a_restored_workspace_are_creations_for_their_parent_in_ever
         assert_eq!(row["metadata"]["uid"], "kept");
     }
 }
+
+#[tokio::test]
+async fn no_collection_takes_a_put_or_a_patch() {
+    let region = region();
+    for kind in hanse_schema::kinds::KINDS.iter() {
+        let group_version = hanse_schema::openapi::path(&kind.group, &kind.version);
+        let scope = if kind.namespaced { "/namespaces/default" } else { "" };
+        for method in ["PUT", "PATCH"] {
+            let line = format!("{method} /{group_version}{scope}/{}", kind.plural);
+            assert_eq!(region.by("master", &line, &json!({"metadata": {"name": "a"}})).await.status, 405, "{line}");
+        }
+    }
+}
