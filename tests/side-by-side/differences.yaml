@@ -61,14 +61,3 @@
 - reason: the request races with the controller of namespaces
   paths: [body.metadata.resourceVersion, body.status.conditions]
   steps: {namespaces: [17]}
-
-# Not mended
-- reason: subresources are listed in another order, and a built-in kind repeats its group and version
-  paths: ["body.resources[boats/*]", body.items*responseKind, body.items*subresources]
-  steps: {discovery: [14, 19]}
-- reason: OpenAPI leaves out the paths of discovery and the deprecated /watch/ paths
-  paths: [body.paths*/watch/*, body.paths./apis/coordination.k8s.io/v1/.get]
-  steps: {discovery: [22]}
-- reason: /version has no OpenAPI document
-  paths: [status, body.message]
-  steps: {discovery: [23]}

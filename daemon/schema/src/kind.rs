@@ -164,6 +164,12 @@ pub struct Scale {
 }
 
 impl Kind {
+    /// Whether kube-apiserver has the kind built in. kcp's kinds are custom resources there.
+    #[must_use]
+    pub fn is_of_kubernetes(&self) -> bool {
+        self.custom().is_none() && (self.group.is_empty() || self.group.ends_with(".k8s.io"))
+    }
+
     /// `v1`, or `group/version`.
     #[must_use]
     pub fn api_version(&self) -> String {

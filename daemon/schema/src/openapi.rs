@@ -2,6 +2,7 @@
 //! `kubectl edit`. [`document`] builds v3, and [`v2`] translates it to v2.
 
 mod custom;
+pub mod discovery;
 mod operation;
 pub mod part;
 mod schema;
@@ -48,12 +49,18 @@ pub fn document(kinds: &[Arc<Kind>], group: &str, version: &str) -> Option<Value
     for kind in &kinds {
         add_paths(kind, &mut paths);
         schema::add_kind(kind, &mut schemas);
+        if kind.is_of_kubernetes() && kind.verbs.contains(&Verb::Watch) {
+            schema::add_type(&meta::discovery::WATCH_EVENT, &mut schemas);
+        }
     }
     // Reviews are never patched or deleted.
     if kinds.iter().any(|kind| !kind.is_review()) {
         schema::add_type(&meta::STATUS, &mut schemas);
         schema::add_type(&meta::DELETE_OPTIONS, &mut schemas);
         schema::add_patch(&mut schemas);
+    }
+    if kinds.iter().any(|kind| kind.is_of_kubernetes()) {
+        discovery::add(group, version, &mut paths, &mut schemas);
     }
     paths.sort_keys();
     schemas.sort_keys();
@@ -81,6 +88,15 @@ fn add_paths(kind: &Kind, paths: &mut Map<String, Value>) {
     }
     let one = of_kind(&[Verb::Get, Verb::Update, Verb::Patch, Verb::Delete]);
     add(format!("{collection}/{{name}}"), Target::Object, &one);
+    // Every kind serves these deprecated paths. Upstream describes them only for its own.
+    if kind.is_of_kubernetes() {
+        let (watch, watched) = (of_kind(&[Verb::Watch]), format!("{base}/watch{scope}/{}", kind.plural));
+        add(format!("{watched}/{{name}}"), Target::Object, &watch);
+        add(watched, Target::Collection, &watch);
+        if kind.namespaced {
+            add(format!("{base}/watch/{}", kind.plural), Target::AllNamespaces, &watch);
+        }
+    }
     for part in &kind.subresources {
         if let (Some(segment), Some(face)) = (part.segment(), face(*part)) {
             add(format!("{collection}/{{name}}/{segment}"), Target::Part(segment, face.other), face.verbs);

@@ -261,7 +261,7 @@ mod tests {
             assert_eq!(core["items"][0]["metadata"], json!({}));
             let v1 = &core["items"][0]["versions"][0];
             assert_eq!((&v1["version"], &v1["freshness"]), (&json!("v1"), &json!("Current")));
-            let kind = json!({"group": "", "version": "v1", "kind": "Namespace"});
+            let kind = json!({"group": "", "version": "", "kind": "Namespace"});
             let expected = json!({"resource": "namespaces", "responseKind": kind, "scope": "Cluster",
             "singularResource": "namespace", "verbs": ["create", "delete", "get", "list", "patch", "update", "watch"],
             "shortNames": ["ns"], "subresources": [

@@ -109,12 +109,7 @@ impl OpenApi {
         let mut chapters = self.chapters.clone();
         chapters.retain(|path, _| served.contains(path));
         let mut all = Self { chapters, hash: OnceLock::new(), v2: None }.with(further);
-        let groups = all.chapters.keys().filter_map(|path| Some(path.rsplit_once('/')?.0));
-        let pages: BTreeSet<String> = groups.chain(["api", "apis", "version"]).map(str::to_owned).collect();
-        for page in pages {
-            let group_version = Arc::new(GroupVersion::outline(&page));
-            all.chapters.insert(page, group_version);
-        }
+        group_version::add_outlines(&mut all.chapters);
         all
     }
 

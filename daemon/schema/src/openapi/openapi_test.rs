@@ -82,7 +82,9 @@ fn the_tables_agree_with_the_published_openapi() {
             assert_eq!(facts(&schema), facts(wanted), "{name}");
             if let (Some(ours), Some(theirs)) =
                 (schema.get("x-kubernetes-group-version-kind"), wanted.get("x-kubernetes-group-version-kind"))
+                // These list all groups of the server.
                 && !name.ends_with("DeleteOptions")
+                && !name.ends_with("WatchEvent")
             {
                 assert_eq!(ours, theirs, "{name}");
             }

@@ -60,7 +60,7 @@ impl Operation<'_> {
         };
         set("description", json!(format!("{} {}", self.verb.as_str(), self.kind.plural)));
         set("operationId", json!(self.id()));
-        set("tags", json!([self.tag()]));
+        set("tags", json!([tag(&self.kind.group, &self.kind.version)]));
         // Go omits an empty list when it re-encodes the document.
         if !self.parameters().is_empty() {
             set("parameters", self.parameters().iter().map(|name| parameter(name)).collect());
@@ -97,6 +97,7 @@ impl Operation<'_> {
         match self.verb {
             Verb::Create => "post",
             Verb::Update => "put",
+            Verb::Watch if !self.target.is_one() => "watchlist",
             verb => verb.as_str(),
         }
     }
@@ -119,19 +120,13 @@ impl Operation<'_> {
             Target::Part(segment, _) => capital(segment),
             Target::Collection | Target::Object => String::new(),
         };
+        let list = if self.verb == Verb::Watch && !self.target.is_one() { "List" } else { "" };
         format!(
-            "{word}{}{}{collection}{namespaced}{}{end}",
+            "{word}{}{}{collection}{namespaced}{}{list}{end}",
             group_word(&self.kind.group),
             capital(&self.kind.version),
             self.kind.kind
         )
-    }
-
-    fn tag(&self) -> String {
-        let group = group_word(&self.kind.group);
-        let mut chars = group.chars();
-        let first = chars.next().map(|c| c.to_ascii_lowercase()).unwrap_or_default();
-        format!("{first}{}_{}", chars.as_str(), self.kind.version)
     }
 
     const fn parameters(&self) -> &'static [&'static str] {
@@ -198,7 +193,8 @@ impl Operation<'_> {
 
     fn responses(&self) -> Value {
         let name = match self.verb {
-            Verb::List | Verb::Watch => list_name(self.kind),
+            Verb::List => list_name(self.kind),
+            Verb::Watch => meta::discovery::WATCH_EVENT.schema_name(),
             Verb::Delete if self.kind.shows_deleted() => self.object_name(),
             Verb::Delete | Verb::DeleteCollection => meta::STATUS.schema_name(),
             _ => self.object_name(),
@@ -223,7 +219,7 @@ impl Operation<'_> {
     /// The media types of a response, in alphabetical order.
     fn media_types(&self) -> Vec<&'static str> {
         // Upstream does not list the watch media types for custom resources.
-        let stream = self.verb == Verb::List && matches!(self.kind.shape, Shape::Typed(_));
+        let stream = matches!(self.verb, Verb::List | Verb::Watch) && matches!(self.kind.shape, Shape::Typed(_));
         let mut types = vec!["application/json"];
         if stream {
             types.push("application/json;stream=watch");
@@ -268,8 +264,16 @@ fn parameter(name: &str) -> Value {
     json!({"name": name, "in": "query", "description": description, "schema": schema})
 }
 
+/// The tag by which client generators group operations: `coordination_v1`, or `coordination` without a version.
+pub(super) fn tag(group: &str, version: &str) -> String {
+    let group = group_word(group);
+    let mut chars = group.chars();
+    let first = chars.next().map(|c| c.to_ascii_lowercase()).unwrap_or_default();
+    format!("{first}{}{}{version}", chars.as_str(), if version.is_empty() { "" } else { "_" })
+}
+
 /// `coordination.k8s.io` is `Coordination`, other groups are written in full: `TenancyKcpIo`.
-fn group_word(group: &str) -> String {
+pub(super) fn group_word(group: &str) -> String {
     if group.is_empty() { "Core".to_owned() } else { word(group.strip_suffix(".k8s.io").unwrap_or(group)) }
 }
 
@@ -288,7 +292,7 @@ fn word(name: &str) -> String {
     word
 }
 
-fn capital(word: &str) -> String {
+pub(super) fn capital(word: &str) -> String {
     let mut chars = word.chars();
     chars.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(chars).collect()
 }

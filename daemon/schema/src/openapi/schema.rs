@@ -138,8 +138,8 @@ pub(super) fn group_version_kind(kind: &Kind, name: &str) -> Value {
 fn common_kinds(descriptor: &TypeDescriptor) -> Option<Value> {
     let entry = |group: &str, version: &str| json!({"group": group, "kind": descriptor.name, "version": version});
     match descriptor.name {
-        "Status" => Some(json!([entry("", "v1")])),
-        "DeleteOptions" => {
+        "Status" | "APIGroup" | "APIGroupList" | "APIResourceList" | "APIVersions" => Some(json!([entry("", "v1")])),
+        "DeleteOptions" | "WatchEvent" => {
             let mut entries = vec![entry("", "v1")];
             for kind in KINDS.iter() {
                 let entry = entry(&kind.group, &kind.version);

@@ -1,6 +1,7 @@
 //! Types that all kinds share (apimachinery's `meta/v1`).
 
 pub mod condition;
+pub(crate) mod discovery;
 pub mod partial;
 
 use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};

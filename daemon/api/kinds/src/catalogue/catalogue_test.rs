@@ -143,9 +143,9 @@ fn custom_kinds_stand_behind_the_built_in_ones() {
         "verbs": ["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"],
         "shortNames": ["sh"], "categories": ["all"],
         "subresources": [
+            {"subresource": "status", "responseKind": kind, "verbs": ["get", "patch", "update"]},
             {"subresource": "scale", "responseKind": {"group": "autoscaling", "version": "v1", "kind": "Scale"},
              "verbs": ["get", "patch", "update"]},
-            {"subresource": "status", "responseKind": kind, "verbs": ["get", "patch", "update"]},
         ],
     });
     assert_eq!(resources[1], expected);
@@ -160,10 +160,10 @@ fn each_version_lists_its_resources_and_their_subresources() {
     ]);
     let list = discovered(&catalogue, discovery::DiscoveryTarget::Version("a.io", "v2"));
     let names: Vec<&Value> = list["resources"].as_array().unwrap().iter().map(|resource| &resource["name"]).collect();
-    assert_eq!(names, ["ants", "ants/scale", "ants/status", "cats", "cats/scale", "cats/status"]);
+    assert_eq!(names, ["ants", "ants/status", "ants/scale", "cats", "cats/status", "cats/scale"]);
     let scale = json!({"name": "cats/scale", "singularName": "", "namespaced": true, "group": "autoscaling",
         "version": "v1", "kind": "Scale", "verbs": ["get", "patch", "update"]});
-    assert_eq!(list["resources"][4], scale);
+    assert_eq!(list["resources"][5], scale);
     // The stored version is the same whichever version is looked at.
     let older = discovered(&catalogue, discovery::DiscoveryTarget::Version("a.io", "v1"));
     assert_eq!(older["resources"][0]["storageVersionHash"], list["resources"][3]["storageVersionHash"]);

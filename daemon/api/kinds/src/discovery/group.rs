@@ -91,7 +91,8 @@ impl Group {
         let version = self.versions.iter().find(|own| own.name == version)?;
         Some(version.resources.get_or_init(|| {
             let mut found: Vec<(String, Value)> = version.kinds.iter().flat_map(|kind| resources(kind)).collect();
-            found.sort_by(|(left, _), (right, _)| left.cmp(right));
+            // Subresources stay in their order, behind their resource.
+            found.sort_by(|(left, _), (right, _)| left.split('/').next().cmp(&right.split('/').next()));
             let mut list = Map::new();
             list.insert("kind".to_owned(), "APIResourceList".into());
             // Upstream's core group has none, for the sake of clients of release 1.1.

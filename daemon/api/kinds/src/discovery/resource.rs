@@ -36,7 +36,9 @@ pub(super) fn resources(kind: &Kind) -> Vec<(String, Value)> {
 
 /// A kind as `APIResourceDiscovery`.
 pub(super) fn discovered(kind: &Kind) -> Value {
-    let response_kind = json!({"group": kind.group, "version": kind.version, "kind": kind.kind});
+    // As upstream, Kubernetes' own kinds leave their group and version to the list that they are in.
+    let (group, version) = if kind.is_of_kubernetes() { ("", "") } else { (&*kind.group, &*kind.version) };
+    let response_kind = json!({"group": group, "version": version, "kind": kind.kind});
     let mut resource = json!({
         "resource": kind.plural,
         "responseKind": response_kind,
@@ -87,11 +89,14 @@ fn words(verbs: &[Verb]) -> Vec<&'static str> {
     verbs.iter().map(|verb| verb.as_str()).collect()
 }
 
-/// A kind's subresources, by name.
+/// A kind's subresources in upstream's order: by name, but `status` before `scale` for custom resources.
 fn subresources(kind: &Kind) -> Vec<(&'static str, Face)> {
     let described = |part: &Subresource| Some((part.segment()?, face(*part)?));
     let mut subresources: Vec<_> = kind.subresources.iter().filter_map(described).collect();
     subresources.sort_unstable_by_key(|(segment, _)| *segment);
+    if kind.custom().is_some() {
+        subresources.reverse();
+    }
     subresources
 }
 

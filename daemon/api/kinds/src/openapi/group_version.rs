@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::openapi::{self, group_versions, v2::Share};
-use serde_json::{Value, json};
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{Encoding, StaticDocuments, book, cached, hex};
@@ -14,6 +14,7 @@ use crate::document::Document;
 use crate::openapi::CustomKind;
 use crate::outline::{SchemaSize, Schemas};
 use hanse_api_http::status::ApiError;
+use hanse_api_http::version::{KUBERNETES_MAJOR, KUBERNETES_MINOR};
 
 /// One group and version.
 #[derive(Debug)]
@@ -47,7 +48,18 @@ pub(super) fn built_in() -> BTreeMap<String, Arc<GroupVersion>> {
         let hash = hex(&Sha256::digest(format!("{BUILT_IN_DIGEST} {path}")));
         (path, Arc::new(GroupVersion { kinds, hash, source: Source::Kept(Box::default()) }))
     });
-    chapters.collect()
+    let mut chapters = chapters.collect();
+    add_outlines(&mut chapters);
+    chapters
+}
+
+/// Adds the documents of `/version` and of the discovery endpoints above these group versions.
+pub(super) fn add_outlines(chapters: &mut BTreeMap<String, Arc<GroupVersion>>) {
+    let groups = chapters.keys().filter_map(|path| Some(path.rsplit_once('/')?.0));
+    let pages: Vec<String> = groups.chain(["api", "apis", "version"]).map(str::to_owned).collect();
+    for page in pages {
+        chapters.entry(page).or_insert_with_key(|page| Arc::new(GroupVersion::outline(page)));
+    }
 }
 
 /// Groups kinds by the path of their group version.
@@ -79,10 +91,8 @@ impl GroupVersion {
     }
 
     /// The entry for a discovery endpoint, or for `/version`.
-    pub(super) fn outline(path: &str) -> Self {
-        let get = json!({"description": "what is served here", "responses": {"200": {"description": "OK"}}});
-        let info = json!({"title": "Hanse", "version": "unversioned"});
-        let document = json!({"openapi": "3.0.0", "info": info, "paths": {format!("/{path}/"): {"get": get}}});
+    fn outline(path: &str) -> Self {
+        let document = openapi::discovery::document(path, &format!("{KUBERNETES_MAJOR}.{KUBERNETES_MINOR}"));
         Self { kinds: Vec::new(), hash: hex(&Sha256::digest(document.to_string())), source: Source::Outline(document) }
     }
 

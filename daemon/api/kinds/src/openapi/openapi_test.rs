@@ -17,7 +17,10 @@ fn the_index_leads_to_documents_that_never_change() {
     let paths: Vec<&String> = index["paths"].as_object().unwrap().keys().collect();
     let mut expected: Vec<String> =
         group_versions(KINDS.iter()).into_iter().map(|(group, version)| path(group, version)).collect();
+    expected.extend(KINDS.iter().filter(|kind| !kind.group.is_empty()).map(|kind| format!("apis/{}", kind.group)));
+    expected.extend(["api", "apis", "version"].map(str::to_owned));
     expected.sort();
+    expected.dedup();
     assert_eq!(paths, expected.iter().collect::<Vec<_>>());
     let url = index["paths"]["api/v1"]["serverRelativeURL"].as_str().unwrap();
     let hash = url.strip_prefix("/openapi/v3/api/v1?hash=").unwrap();

@@ -218,7 +218,7 @@ async fn a_definition_is_told_of_at_once_and_no_longer_than_it_is_there() {
     );
     let subresources: Vec<&Value> =
         cats["subresources"].as_array().unwrap().iter().map(|part| &part["subresource"]).collect();
-    assert_eq!(subresources, ["scale", "status"]);
+    assert_eq!(subresources, ["status", "scale"]);
     let index = region.get("/openapi/v3").await.expect(200);
     let url = index["paths"]["apis/zoo.example.com/v1"]["serverRelativeURL"].as_str().unwrap().to_owned();
     let document = region.get(&url).await;
