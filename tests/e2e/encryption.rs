@@ -34,15 +34,7 @@ fn no_secret_is_on_the_disk_and_none_is_lost_when_keys_change() -> Result<()> {
     let [config, keys, log] = ["hansed.toml", "disk.keys", "data/log/00000000000000000001.log"]
         .map(|name| federation.path().join("eu-1").join(name));
     let hansed = |words: &[&str]| {
-        anyhow::Ok(
-            Command::new("timeout")
-                .arg("60")
-                .arg(binary("hansed")?)
-                .args(words)
-                .arg("--config")
-                .arg(&config)
-                .output()?,
-        )
+        anyhow::Ok(Command::new("timeout").arg("60").arg(binary("hansed")?).args(words).arg(&config).output()?)
     };
     let append = |path, text: &str| fs::OpenOptions::new().append(true).open(path)?.write_all(text.as_bytes());
     let [old, new] = ["a", "b"].map(|digit| digit.repeat(64));
@@ -56,7 +48,7 @@ fn no_secret_is_on_the_disk_and_none_is_lost_when_keys_change() -> Result<()> {
         ensure!(!shows_secrets(&mut federation, count)?);
     }
     fs::write(&keys, &old)?;
-    for words in [&["run"][..], &["recover", "--force"]] {
+    for words in [&["check"][..], &["run", "--config"], &["recover", "--force", "--config"]] {
         let output = hansed(words)?;
         ensure!(
             !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("add that key"),
@@ -65,7 +57,8 @@ fn no_secret_is_on_the_disk_and_none_is_lost_when_keys_change() -> Result<()> {
     }
     // From here on the Secrets are in a snapshot.
     fs::write(&keys, &new)?;
-    ensure!(hansed(&["recover", "--force"])?.status.success());
+    ensure!(hansed(&["check"])?.status.success());
+    ensure!(hansed(&["recover", "--force", "--config"])?.status.success());
     for (count, text, is_plain) in [(5, new.clone(), false), (6, format!("none\n{new}"), true), (7, old, false)] {
         fs::write(&keys, text)?;
         federation.start("eu-1")?;

@@ -71,8 +71,11 @@ impl EncryptedDisk {
     pub(crate) fn outdated(&self, data: &Path) -> Result<Vec<PathBuf>, EncryptionError> {
         let mut outdated = Vec::new();
         for path in files(data)?.into_iter().filter(|path| !is_unfinished(path)) {
-            if !self.opened(&path).map_err(at(&path))?.is_current {
-                outdated.push(path);
+            match self.opened(&path) {
+                Ok(file) => outdated.extend((!file.is_current).then_some(path)),
+                // A running daemon has removed it meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(at(&path)(error)),
             }
         }
         Ok(outdated)

@@ -71,8 +71,9 @@ fn check_files(config: &Config) -> Result<Vec<String>> {
     } else {
         key_files::peer_identity(config)?;
     }
-    EncryptedDisk::of(config)?;
+    let disk = EncryptedDisk::of(config)?;
     check_directories(config)?;
+    disk.outdated(&config.data)?;
     if let Some(audit) = &config.audit {
         warnings.extend(check_audit(config, audit)?);
     }
