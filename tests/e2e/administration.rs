@@ -40,10 +40,10 @@ const STEPS: &[Step] = &[
     fails("hanse backup region --region ap --to ap.backup --context eu", &["there is no region ap"]),
     fails("hanse status --context eu --data-dir $data", &["cannot be used with"]),
     works("mkdir hanse-data; hanse status; rmdir hanse-data", &["there is no daemon in hanse-data"]),
-    fails("kubectl get --raw /admin/tokens", &["NotFound"]),
-    works("kubectl get --raw '/admin/status?request=tokens'", &["\"daemons\""]),
-    fails("kubectl get --raw '/admin/remove?name=us-1'", &["MethodNotAllowed"]),
-    fails("kubectl get --raw '/admin/backup?to=/tmp/file'", &["unknown field"]),
+    fails("kubectl --context base get --raw /admin/tokens", &["NotFound"]),
+    works("kubectl --context base get --raw '/admin/status?request=tokens'", &["\"daemons\""]),
+    fails("kubectl --context base get --raw '/admin/remove?name=us-1'", &["MethodNotAllowed"]),
+    fails("kubectl --context base get --raw '/admin/backup?to=/tmp/file'", &["unknown field"]),
     // Only the federation's authority vouches for the address of another region.
     fails(
         "cp $KUBECONFIG open; export KUBECONFIG=open; kubectl config set-cluster eu --insecure-skip-tls-verify

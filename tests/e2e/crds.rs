@@ -122,7 +122,8 @@ fn real_definitions(federation: &Federation, data: &Path) -> Result<()> {
     let start = Instant::now();
     shell.type_line("kubectl delete crd --all --timeout=25s", false)?;
     println!("all deleted, with instances, in {:?}", start.elapsed());
-    let left = shell.type_line("kubectl get crd -o name; kubectl get --raw /clusters/root/apis", false)?;
+    let left =
+        shell.type_line("kubectl get crd -o name; kubectl --context base get --raw /clusters/root/apis", false)?;
     ensure!(!left.contains("customresourcedefinition.apiextensions.k8s.io/"), "{left}");
     ensure!(!left.contains("cert-manager.io") && !left.contains("argoproj.io"), "{left}");
     Ok(())

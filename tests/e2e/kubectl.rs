@@ -181,7 +181,10 @@ const READS: &[Step] = &[
     ),
     works("kubectl version", &["Server Version: v1."]),
     works("kubectl get --raw '/readyz?verbose'", &["[+]ping ok", "readyz check passed"]),
-    works("kubectl get --raw /clusters/root/api/v1/namespaces/shop/secrets/password", &[r#""word":"cGlrZQ==""#]),
+    works(
+        "kubectl --context base get --raw /clusters/root/api/v1/namespaces/shop/secrets/password",
+        &[r#""word":"cGlrZQ==""#],
+    ),
     works("kubectl auth whoami", &["Username", "kcp-admin", "Groups", "system:kcp:admin"]),
     works(
         "kubectl auth whoami --kubeconfig=anonymous --token=$(kubectl create token robot -n shop)",

@@ -288,11 +288,11 @@ const READING: &[Step] = &[
     ),
     works("kubectl events --for kiosk/corner", &["LAST SEEN", "Normal", "Painted", "Kiosk/corner", "the roof is red"]),
     works(
-        "kubectl get --raw '/clusters/root/apis/example.com/v1/namespaces/default/kiosks?limit=1'",
+        "kubectl --context base get --raw '/clusters/root/apis/example.com/v1/namespaces/default/kiosks?limit=1'",
         &[r#""kind":"KioskList""#, r#""continue":""#, r#""remainingItemCount":3"#, r#""name":"a""#],
     ),
     works(
-        "kubectl get --raw /clusters/root/apis/example.com/v1",
+        "kubectl --context base get --raw /clusters/root/apis/example.com/v1",
         &[
             r#""kind":"APIResourceList""#,
             r#""groupVersion":"example.com/v1""#,
@@ -301,7 +301,7 @@ const READING: &[Step] = &[
         ],
     ),
     works(
-        "kubectl get --raw /clusters/root/openapi/v3",
+        "kubectl --context base get --raw /clusters/root/openapi/v3",
         &[r#""apis/example.com/v1":{"serverRelativeURL":"#, "apis/example.com/v1?hash="],
     ),
     works("kubectl auth can-i create kiosks", &["yes"]),
@@ -407,7 +407,7 @@ const CHANGES: &[Step] = &[
         ],
     ),
     fails(
-        "kubectl get ki corner -o json | grep -v resourceVersion | kubectl replace --raw /clusters/root/apis/example.com/v1/namespaces/default/kiosks/corner -f -",
+        "kubectl get ki corner -o json | grep -v resourceVersion | kubectl --context base replace --raw /clusters/root/apis/example.com/v1/namespaces/default/kiosks/corner -f -",
         &[
             r#"The kiosks "corner" is invalid: metadata.resourceVersion: Invalid value: 0: must be specified for an update"#,
         ],
@@ -749,7 +749,7 @@ const DELETION: &[Step] = &[
     ),
     fails("kubectl get cm owned", &["NotFound"]),
     works(
-        "kubectl create --raw /clusters/root/api/v1/namespaces/default/configmaps -f - <<<'{\"metadata\":{\"name\":\"lost\",\"ownerReferences\":[{\"apiVersion\":\"example.com/v1\",\"kind\":\"Kiosk\",\"name\":\"none\",\"uid\":\"00000000-0000-4000-8000-000000000000\"}]}}'; kubectl wait --for=delete cm/lost --timeout=10s",
+        "kubectl --context base create --raw /clusters/root/api/v1/namespaces/default/configmaps -f - <<<'{\"metadata\":{\"name\":\"lost\",\"ownerReferences\":[{\"apiVersion\":\"example.com/v1\",\"kind\":\"Kiosk\",\"name\":\"none\",\"uid\":\"00000000-0000-4000-8000-000000000000\"}]}}'; kubectl wait --for=delete cm/lost --timeout=10s",
         &["lost"],
     ),
     works(
@@ -798,7 +798,7 @@ const DELETION: &[Step] = &[
     fails("kubectl get ki", &["Error from server (NotFound)", "the server could not find the requested resource"]),
     fails("rm -r .kube; kubectl get ki", &[r#"error: the server doesn't have a resource type "ki""#]),
     fails(
-        "kubectl get --raw /clusters/root/apis/example.com/v1",
+        "kubectl --context base get --raw /clusters/root/apis/example.com/v1",
         &["the server could not find the requested resource"],
     ),
     works("kubectl api-resources --api-group=example.com -o name; echo end", &["end"]),

@@ -133,9 +133,11 @@ fn walk(page: &str, federation: &Federation, places: &[(String, String)], kubect
 
 /// Each kubectl that a page is typed with. `None` stands for that of the PATH.
 fn kubectls(page: &str) -> Result<Vec<Option<PathBuf>>> {
-    let other = std::env::var_os("HANSE_OTHER_KUBECTL").filter(|_| !page.starts_with("docs/operate"));
-    let other = other.map(fs::canonicalize).transpose().context("HANSE_OTHER_KUBECTL names no file")?;
-    Ok([None].into_iter().chain(other.map(Some)).collect())
+    let other = std::env::var_os("HANSE_OTHER_KUBECTL").map(fs::canonicalize);
+    let other = other.transpose().context("HANSE_OTHER_KUBECTL names no file")?;
+    // The pages for operators take long, so they are typed once.
+    let first = (other.is_none() || !page.starts_with("docs/operate")).then_some(None);
+    Ok(first.into_iter().chain(other.map(Some)).collect())
 }
 
 /// Types a page beside a federation of three regions. Its addresses are not the usual ones, and no line of the page needs them.
@@ -307,7 +309,8 @@ fn the_page_for_a_disaster_works_line_by_line() -> Result<()> {
     let mut federation = Federation::up_with("eu,us,ap", &["--stretched", "world", "--standby", "eu=us"])?;
     let place = |port: u16| Ok((format!("127.0.0.1:{port}"), federation.spare_address()?.to_string()));
     let places = [6543, 6544].into_iter().map(place).collect::<Result<Vec<_>>>()?;
-    let _place = walk("docs/operate/disaster.md", &federation, &places, None)?;
+    let page = "docs/operate/disaster.md";
+    let _place = walk(page, &federation, &places, kubectls(page)?.pop().flatten().as_deref())?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     federation.stop()
 }

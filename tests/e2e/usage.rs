@@ -28,7 +28,7 @@ const LINES: &[(&str, &str)] = &[
     ("tab 'hanse backup region --region u'", "[us]"),
     ("tab 'hanse ws :root:'", "[org]"),
     ("hanse ws create x --type nosuch", "there is no type nosuch"),
-    ("kubectl get --raw /clusters/root:nosuch/apis", "there is no workspace root:nosuch"),
+    ("kubectl --context base get --raw /clusters/root:nosuch/apis", "there is no workspace root:nosuch"),
     (
         "hansed init --region ap --address localhost:7 --data-dir d; hansed check d/hansed.toml",
         "localhost of region ap at https://localhost:7",
