@@ -52,7 +52,7 @@ const EXAMPLES: &str = "Examples:
 For a region that has lost the majority of its voters, and will not get them back: while it may, start them instead, and nothing \
 is lost. Stop all that is left of the region first. Of several disks, take the one whose last entry has the highest term, and of \
 those the highest index. What was acknowledged by others, and has not reached this disk, is lost; what was written here and never \
-acknowledged may come to be. The daemon is the region's only member then; the others join it anew, in new directories. Its old \
+acknowledged may take effect. The daemon is the region's only member then; the others join it anew, in new directories. Its old \
 data is kept beside the new. Clients that watch are told to list again. docs/operate/members.md tells the rest.";
 
 /// Prints what the daemon's disk holds and, with `--force`, restarts the region from it.
