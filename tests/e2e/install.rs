@@ -72,6 +72,12 @@ fn the_installation_works_line_by_line_and_survives_accidents() -> Result<()> {
         .env("DPKG_DEB_COMPRESSOR_TYPE", "none")
         .output()?;
     ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let script = "for package in *.deb; do dpkg-deb --field $package Recommends; done";
+    let recommended = Command::new("bash").args(["-c", script]).current_dir(packages.path()).output()?.stdout;
+    ensure!(
+        String::from_utf8(recommended)?.matches("ca-certificates").count() == 2,
+        "both packages call public servers"
+    );
     let boot = |name| {
         let machine = Machine::boot(&[packages.path()])?;
         // An image for containers forbids packages to touch services.

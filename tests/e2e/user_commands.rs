@@ -114,6 +114,11 @@ const FORMER_PATHS: &[Step] = &[
            await 'for root:moved' log; until [ $(grep -c 'for root:shop' log) = 2 ]; do sleep 0.1; done; grep '^root:shop' log"#,
         &["root:shop: started", "root:shop: stopped", "root:shop: started"],
     ),
+    works(
+        r#""$HANSE" api run --max-memory 300 --export root:former:boats -- sh -c 'while sleep 0.1; do echo "<$(ulimit -d)>"; done' >limit &
+           trap 'kill $!; wait' EXIT; await '<307200>' limit"#,
+        &[],
+    ),
     // The fifo ends when the last controller and the last of their children have ended.
     works(
         r#"mkdir tmp; mkfifo alive; cat alive & reader=$!; exec 3>alive
@@ -201,4 +206,43 @@ fn bind_and_run_follow_the_workspace_and_not_its_former_path() -> Result<()> {
 #[ignore = "needs kubectl"]
 fn status_consumers_and_unbind_explain_a_binding_also_without_the_providers_region() -> Result<()> {
     type_all("eu,us", DIAGNOSIS)
+}
+
+const RESTORES: &[Step] = &[
+    works(
+        r#"hanse ws create org; hanse api publish -w org -f boats.yaml --export boats
+           at root:org create serviceaccount ci; at root:org create clusterrolebinding ci --clusterrole view --serviceaccount default:ci
+           at root:org create -f - <<<'{"apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/service-account-token",
+             "metadata": {"name": "ci", "annotations": {"kubernetes.io/service-account.name": "ci"}}}
+             {"apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "WorkspaceType", "metadata": {"name": "team"}, "spec": {"terminator": true,
+              "extend": {"with": [{"name": "universal", "path": "root"}]},
+              "defaultAPIBindingLifecycle": "Maintain", "defaultAPIBindings": [{"export": "boats"}]}}'
+           hanse ws create root:org:a --type root:org:team
+           hanse backup workspace root:org --recursive --to org.backup; hanse restore workspace --from org.backup --to root:copy"#,
+        &["root:org:a is Ready"],
+    ),
+    works(
+        r#"own=$(at root:copy get secret ci -o jsonpath='{.data.token}' | base64 -d)
+           for name in copy org; do at root:$name --token "$own" get configmaps -o name || true; done"#,
+        &["configmap/kube-root-ca.crt", "Forbidden"],
+    ),
+    works(
+        r#"copy=$(kubectl get workspace copy -o jsonpath='{.spec.cluster}')
+           at root:copy:a get apibindings -o jsonpath='<{.items[?(@.spec.reference.export.name=="boats")].status.apiExportClusterName}>' | sed s/$copy/COPY/g
+           at root:copy get workspace a -o jsonpath='{.status.terminators}' | sed s/$copy/COPY/g"#,
+        &["<COPY>", r#"["COPY:team"]"#],
+    ),
+    works(
+        r#"home() { kubectl --context base get --raw '/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces/~' | grep -o '"cluster":"[^"]*' | cut -d'"' -f4; }
+           id=$(home); at user:kcp-admin create configmap mine; hanse backup workspace root:homes:$id --to home.backup
+           at root:homes delete workspace $id; hanse restore workspace --from home.backup --to root:homes:$id
+           [ $(home) = $id ] && at user:kcp-admin get configmap mine -o name"#,
+        &["configmap/mine created", "deleted", "configmap/mine"],
+    ),
+];
+
+#[test]
+#[ignore = "needs kubectl"]
+fn a_restored_copy_has_its_own_tokens_bindings_and_terminators_and_a_restored_home_is_found() -> Result<()> {
+    type_all("eu", RESTORES)
 }

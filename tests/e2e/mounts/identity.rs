@@ -128,6 +128,7 @@ fn a_cluster_sees_the_person_and_the_granted_role_whatever_the_client_sends() ->
         let agent = Agent::start(federation, "a", &clusters.kubeconfig(&["prod", "test", "fronted"]), &[])?;
         agent.says("connected to", 2).await?;
         agent.says("it ignores impersonation", 1).await?;
+        agent.says("--clusterrole cluster-admin --group hanse:cluster-admin", 1).await?;
         let fronted = administrator.get("/clusters/root:fronted/api").await?;
         ensure!(fronted.status == 503, "{fronted:?}");
         let prod = administrator.get(&format!("{WORKSPACES}/prod")).await?.ok()?;

@@ -508,3 +508,17 @@ async fn a_user_who_may_only_create_replaces_no_default_role_or_binding() {
     eu.by("nina", &format!("POST {roles}"), &named("system:node")).await.expect(201);
     eu.by("alice", &format!("POST {roles}"), &named("view")).await.expect(201);
 }
+
+#[tokio::test]
+async fn a_user_who_is_impersonated_in_a_workspace_binds_by_its_group() {
+    let all = crate::exports::offered(&json!([])).await;
+    let (eu, us) = (&all[0], &all[1]);
+    us.grant(GLOBEX, "ed", "cluster-admin").await;
+    let (line, binding) = (format!("POST {GLOBEX}{}", crate::exports::BINDINGS), crate::exports::binding_of("boats"));
+    let as_ed = [("impersonate-user", "ed")];
+    us.by_with("bob", &line, &as_ed, &binding).await.expect(403);
+    let group = format!("@system:cluster:{}", us.id(GLOBEX).await);
+    eu.grant_role(ACME, &group, &role("for-globex", "bind", "apis.kcp.io", "apiexports")).await;
+    us.by("ed", &line, &binding).await.expect(403);
+    us.by_with("bob", &line, &as_ed, &binding).await.expect(201);
+}

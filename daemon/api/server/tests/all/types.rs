@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use serde_json::{Value, json};
 
+use crate::exports::{BINDINGS, offered};
 use crate::fixture::{MAPS, Region, synchronize};
 use crate::tenants::{ACME, CLUSTER, GLOBEX, SHOP, WORKSPACES, named, publish, role, settle, tenants};
 
@@ -43,7 +44,7 @@ async fn the_built_in_types_are_objects_of_root_that_an_administrator_can_change
 
 #[tokio::test]
 async fn a_changed_type_of_root_counts_at_once_in_another_region() {
-    let all = tenants().await;
+    let all = offered(&json!([])).await;
     let (eu, us) = (&all[0], &all[1]);
     eu.post(TYPES, &named("shop")).await.expect(201);
     publish(&all).await;
@@ -51,6 +52,16 @@ async fn a_changed_type_of_root_counts_at_once_in_another_region() {
     let new = json!({"metadata": {"name": "new"}, "spec": {"type": {"name": "shop", "path": "root"}}});
     let made = us.post(&format!("{SHOP}{WORKSPACES}"), &new).await.expect(201);
     assert_eq!(made["status"]["initializers"], json!(["root:shop"]));
+
+    let binds = |path| json!({"spec": {"defaultAPIBindings": [{"path": path, "export": "boats"}]}});
+    eu.merge(&format!("{TYPES}/shop"), &binds("root:globex")).await.expect(200);
+    publish(&all).await;
+    eu.merge(&format!("{TYPES}/shop"), &binds("root:acme")).await.expect(200);
+    let next = json!({"metadata": {"name": "next"}, "spec": new["spec"]});
+    us.post(&format!("{SHOP}{WORKSPACES}"), &next).await.expect(201);
+    let bindings = us.get_by("master", &format!("{SHOP}:next{BINDINGS}")).await.expect(200);
+    let paths = bindings["items"].as_array().unwrap().iter().map(|own| &own["spec"]["reference"]["export"]["path"]);
+    assert_eq!(paths.filter(|path| *path != "root").collect::<Vec<_>>(), ["root:acme"]);
 }
 
 #[tokio::test]
@@ -160,9 +171,12 @@ async fn controllers_see_and_enter_the_workspaces_that_wait_for_them_and_no_othe
     us.get_by("bob", &format!("{everywhere}{CLUSTERS}")).await.expect(403);
     us.get_by("ed", &format!("{everywhere}/api/v1/secrets")).await.expect(404);
     assert_eq!(us.get_by("ed", &format!("{everywhere}/apis")).await.expect(200)["groups"][0]["name"], "core.kcp.io");
-    let served = us.get_by("ed", &format!("{everywhere}/apis/core.kcp.io/v1alpha1")).await.expect(200);
-    let verbs: Value = served["resources"].as_array().unwrap().iter().map(|one| one["verbs"].clone()).collect();
-    assert_eq!(verbs, json!([["get", "list", "watch"]]));
+    for stage in ["initializing", "terminating"] {
+        let served = us.get_by("ed", &format!("{}/apis/core.kcp.io/v1alpha1", acceptor(stage, &full, "*"))).await;
+        let served = served.expect(200);
+        let verbs: Value = served["resources"].as_array().unwrap().iter().map(|one| one["verbs"].clone()).collect();
+        assert_eq!(verbs, json!([["get", "list", "watch"]]), "{stage}");
+    }
     let mut starting = us.open_as(&format!("GET {everywhere}{CLUSTERS}?watch=1"), "ed").await;
     let ending = format!("{}{CLUSTERS}", acceptor("terminating", &full, "*"));
 
