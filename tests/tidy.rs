@@ -43,7 +43,8 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("hanse-tunnel", &[]),
-    ("hanse-agent", &["hanse-trust", "hanse-tunnel"]),
+    ("hanse-proxy", &[]),
+    ("hanse-agent", &["hanse-proxy", "hanse-trust", "hanse-tunnel"]),
     ("hanse-usage", &[]),
     ("hanse", &["hanse-agent", "hanse-backup", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
@@ -95,6 +96,7 @@ const API_GROUND: &[&str] = &[
     "hanse-runner",
     "hanse-cel",
     "hanse-trust",
+    "hanse-proxy",
     "hanse-tunnel",
 ];
 /// The layers of a large crate, from the top: folders, and files that stand beside them. Each uses only those below it.

@@ -2,12 +2,13 @@
 //! proxies that client-go's `transport` takes; kube-client's own client does not.
 
 mod connector;
-mod proxy;
 mod tls;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_proxy::environment::of_environment;
+use hanse_proxy::{Proxy, url};
 use hanse_tunnel::headers::{HEAD_BYTES_MAX, HEADERS_MAX};
 use hanse_tunnel::request_target::RequestTarget;
 use http::header::{AUTHORIZATION, PROXY_AUTHORIZATION, UPGRADE};
@@ -56,7 +57,7 @@ pub fn config(cluster: &Value, user: &Value, server: &str) -> Result<Config, Str
 /// # Errors
 /// The proxy is no URL.
 pub fn config_of_url(server: Uri, proxy: Option<&str>) -> Result<Config, String> {
-    let proxy = proxy.map(str::to_owned).or_else(|| proxy::of_environment(&server));
+    let proxy = proxy.map(str::to_owned).or_else(|| of_environment(&server));
     let mut config = Config::new(server);
     // The URL is not shown: it can hold a password.
     let parse = |proxy| url(proxy, "http").ok_or("the proxy is no URL: check proxy-url and HTTPS_PROXY");
@@ -106,12 +107,6 @@ pub(crate) fn parameter(target: &RequestTarget, name: &str) -> Option<String> {
     pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-fn url(text: &str, scheme: &str) -> Option<Uri> {
-    let (scheme, rest) = text.split_once("://").unwrap_or((scheme, text));
-    let url: Uri = format!("{}://{rest}", scheme.to_ascii_lowercase()).parse().ok()?;
-    url.host().is_some_and(|host| !host.is_empty()).then_some(url)
-}
-
 struct Server {
     /// Its scheme and host.
     origin: Uri,
@@ -140,7 +135,7 @@ impl Server {
         }
         let connector = Connector::new(config, credentials.identity.as_ref())?;
         let mut headers = HeaderMap::new();
-        headers.extend(proxy::parsed(url).and_then(|url| Some((AUTHORIZATION, url.basic_auth()?.clone()))));
+        headers.extend(Proxy::new(url).and_then(|url| Some((AUTHORIZATION, url.authorization()?.clone()))));
         headers.extend(connector.proxy_authorization().map(|value| (PROXY_AUTHORIZATION, value)));
         let mut builder = legacy::Client::builder(TokioExecutor::new());
         builder.timer(TokioTimer::new()).pool_timer(TokioTimer::new());

@@ -1,6 +1,5 @@
 //! Opens connections to one server: directly, or through a proxy of HTTP or SOCKS 5.
 
-use std::future::{Ready, ready};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,22 +7,20 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use hanse_proxy::{Io, Proxy, port};
 use hanse_tunnel::request_target::{RequestTarget, WithTarget};
 use hanse_tunnel::short_reads::ShortReads;
 use http::{HeaderValue, Uri};
 use hyper::rt::ReadBufCursor;
-use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
-use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
 use kube_client::Config;
 use rustls::ClientConfig;
 use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tower::{Service, ServiceExt};
 
-use super::{proxy, tls};
+use super::tls;
 use crate::credentials::KeyPair;
 use crate::error::explained;
 
@@ -32,14 +29,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// TCP keepalive: the silence before the first probe, and the interval and number of probes.
 const KEEPALIVE: (Duration, Duration, u32) = (Duration::from_secs(15), Duration::from_secs(5), 3);
 
-trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
-type Io = Box<dyn Duplex>;
-
 #[derive(Clone)]
 pub(super) struct Connector {
     server: Hop,
-    proxy: Option<(Hop, Arc<Intercept>)>,
+    proxy: Option<(Hop, Arc<Proxy>)>,
     long_target: Option<RequestTarget>,
 }
 
@@ -58,9 +51,7 @@ impl Connector {
         }
         let mut own = Self { server: Hop::new(&config.cluster_url, config, identity)?, proxy: None, long_target: None };
         if let Some(url) = &config.proxy_url {
-            let parsed =
-                proxy::parsed(url).filter(|_| !url.scheme_str().is_some_and(|name| name.starts_with("socks4")));
-            let parsed = parsed.ok_or("the proxy's URL must begin with http://, https:// or socks5://")?;
+            let parsed = Proxy::new(url).ok_or("the proxy's URL must begin with http://, https:// or socks5://")?;
             // As in Go, a proxy with TLS gets the server's settings.
             own.proxy = Some((Hop::new(url, config, identity)?, Arc::new(parsed)));
         }
@@ -82,12 +73,12 @@ impl Connector {
 
     /// The header that each request needs, if the proxy reads the requests.
     pub(super) fn proxy_authorization(&self) -> Option<HeaderValue> {
-        self.proxy.as_ref().filter(|_| self.is_forwarded())?.1.basic_auth().cloned()
+        self.proxy.as_ref().filter(|_| self.is_forwarded())?.1.authorization().cloned()
     }
 
     /// Whether a proxy of HTTP gets the requests themselves. Many open a tunnel only for TLS.
     fn is_forwarded(&self) -> bool {
-        self.server.tls.is_none() && self.proxy.as_ref().is_some_and(|(_, proxy)| !is_socks(proxy))
+        self.server.tls.is_none() && self.proxy.as_ref().is_some_and(|(_, proxy)| !proxy.is_socks())
     }
 
     async fn connect(self) -> io::Result<Stream> {
@@ -95,7 +86,11 @@ impl Connector {
             None => self.server.dial().await?,
             Some((hop, proxy)) => {
                 let (io, _) = hop.secure(hop.dial().await?).await?;
-                if self.is_forwarded() { io } else { tunnel(io, proxy, self.server.address.clone()).await? }
+                if self.is_forwarded() {
+                    io
+                } else {
+                    proxy.tunnel(io, self.server.address.clone()).await.map_err(|error| failure(&*error))?
+                }
             }
         };
         let (io, is_http2) = self.server.secure(io).await?;
@@ -122,7 +117,7 @@ impl Service<Uri> for Connector {
 impl Hop {
     fn new(url: &Uri, config: &Config, identity: Option<&KeyPair>) -> Result<Self, String> {
         let host = url.host().unwrap_or_default();
-        let address = format!("http://{host}:{}", proxy::port(url)).parse().map_err(explained)?;
+        let address = format!("http://{host}:{}", port(url)).parse().map_err(explained)?;
         if url.scheme_str() != Some("https") {
             return Ok(Self { address, tls: None });
         }
@@ -149,48 +144,8 @@ impl Hop {
     }
 }
 
-/// Asks a proxy for a connection to the server. The proxy resolves the server's name.
-async fn tunnel(io: Io, proxy: &Intercept, server: Uri) -> io::Result<Io> {
-    let opened = Opened(Some(io));
-    let stream = if is_socks(proxy) {
-        let mut socks = SocksV5::new(proxy.uri().clone(), opened);
-        if let Some((user, password)) = proxy.raw_auth() {
-            socks = socks.with_auth(user.to_owned(), password.to_owned());
-        }
-        socks.oneshot(server).await.map_err(failure)?
-    } else {
-        let mut tunnel = Tunnel::new(proxy.uri().clone(), opened);
-        if let Some(authorization) = proxy.basic_auth() {
-            tunnel = tunnel.with_auth(authorization.clone());
-        }
-        tunnel.oneshot(server).await.map_err(failure)?
-    };
-    Ok(stream.into_inner())
-}
-
-fn is_socks(proxy: &Intercept) -> bool {
-    proxy.uri().scheme_str().is_some_and(|scheme| scheme.starts_with("socks"))
-}
-
 fn failure(error: impl std::error::Error) -> io::Error {
     io::Error::other(explained(error))
-}
-
-/// Hands the open connection to hyper's clients of proxies, which expect to dial.
-struct Opened(Option<Io>);
-
-impl Service<Uri> for Opened {
-    type Response = TokioIo<Io>;
-    type Error = io::Error;
-    type Future = Ready<io::Result<TokioIo<Io>>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, _: Uri) -> Self::Future {
-        ready(self.0.take().map(TokioIo::new).ok_or_else(|| io::ErrorKind::NotConnected.into()))
-    }
 }
 
 /// An open connection.

@@ -3,35 +3,19 @@
 use std::net::IpAddr;
 
 use http::Uri;
-use hyper_util::client::proxy::matcher::{Intercept, Matcher};
 use ipnet::IpNet;
 
+use crate::port;
+
 /// The proxy for a server; `None` to dial it directly.
-pub(super) fn of_environment(server: &Uri) -> Option<String> {
+#[must_use]
+pub fn of_environment(server: &Uri) -> Option<String> {
     let variable = |name: &str| {
         let names = [name.to_owned(), name.to_lowercase()];
         names.iter().filter_map(|name| std::env::var(name).ok()).find(|value| !value.is_empty())
     };
     variable(if server.scheme_str() == Some("http") { "HTTP_PROXY" } else { "HTTPS_PROXY" })
         .filter(|_| !is_direct(server, &variable("NO_PROXY").unwrap_or_default()))
-}
-
-/// Takes user and password out of a URL. `None` for a scheme that no proxy has.
-pub(super) fn parsed(url: &Uri) -> Option<Intercept> {
-    // Go ends the password at the last `@`, and the matcher at the first.
-    let authority = url.authority()?.as_str();
-    let authority = authority.replacen('@', "%40", authority.matches('@').count().saturating_sub(1));
-    let matcher = Matcher::builder().all(format!("{}://{authority}", url.scheme_str()?)).build();
-    matcher.intercept(&Uri::from_static("https://any"))
-}
-
-/// The port of a URL, or that of its scheme.
-pub(super) fn port(url: &Uri) -> u16 {
-    url.port_u16().unwrap_or_else(|| match url.scheme_str() {
-        Some("http") => 80,
-        Some("https") => 443,
-        _ => 1080,
-    })
 }
 
 /// Whether Go would bypass the environment's proxy: for loopback, and for hosts that match `NO_PROXY`.
