@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hanse_proxy::Duplex;
 use http::header::HOST;
 use http::{HeaderValue, Uri};
 use http_body_util::Full;
@@ -19,7 +20,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::address::AddressRules;
 use crate::endpoint::Endpoint;
-use crate::{Fault, HttpsEgress, trust};
+use crate::{Fault, HttpsEgress, proxied, trust};
 
 /// The handle for sending requests on an open connection.
 pub(crate) enum Sender {
@@ -112,8 +113,11 @@ pub(crate) async fn connect(
     rules: &AddressRules,
     egress: &HttpsEgress,
 ) -> Result<Sender, Fault> {
-    let addresses = resolve(endpoint, &egress.resolutions).await?;
-    let stream = tls_stream(endpoint, tls, tcp(&addresses, rules).await?).await?;
+    let io = match endpoint.url().parse().ok().and_then(|url| Some(((egress.proxy)(&url)?, url))) {
+        Some((proxy, url)) => proxied::open(egress, &proxy, &url, &tls).await?,
+        None => Box::new(tcp(&resolve(endpoint, &egress.resolutions).await?, rules).await?),
+    };
+    let stream = tls_stream(endpoint, tls, io).await?;
     let http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
     let io = TokioIo::new(stream);
     if http2 {
@@ -135,7 +139,10 @@ pub(crate) async fn connect(
 
 /// Resolves the host. A thread that waits for an unresponsive name server holds its permit until it finishes.
 pub(crate) async fn resolve(endpoint: &Endpoint, places: &Arc<Semaphore>) -> Result<Vec<SocketAddr>, Fault> {
-    let (host, port) = (endpoint.host().to_owned(), endpoint.port());
+    resolve_host(endpoint.host().to_owned(), endpoint.port(), places).await
+}
+
+pub(crate) async fn resolve_host(host: String, port: u16, places: &Arc<Semaphore>) -> Result<Vec<SocketAddr>, Fault> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(address, port)]);
     }
@@ -177,11 +184,11 @@ pub(crate) async fn tcp(addresses: &[SocketAddr], rules: &AddressRules) -> Resul
     Err(last.unwrap_or_else(|| Fault::Broken("the host has no address".to_owned())))
 }
 
-pub(crate) async fn tls_stream(
+pub(crate) async fn tls_stream<S: Duplex>(
     endpoint: &Endpoint,
     config: Arc<ClientConfig>,
-    stream: TcpStream,
-) -> Result<TlsStream<TcpStream>, Fault> {
+    stream: S,
+) -> Result<TlsStream<S>, Fault> {
     let handshake = TlsConnector::from(config).connect(endpoint.server_name(), stream);
     let stream = handshake.await.map_err(|error| match error.kind() {
         std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset => Fault::Broken("EOF".to_owned()),

@@ -5,7 +5,8 @@
 //! - A host name is resolved once, and the client connects only to an address that the operator's [`AddressRules`]
 //!   (`[egress]` in the configuration) allow.
 //! - Certificates are verified against the tenant's CA bundle or the system's roots.
-//! - The client uses no proxy. Only a GET follows redirects, and each new URL is under all of these rules.
+//! - Only a call to a server of the operator uses the environment's proxy, which then resolves the name.
+//! - Only a GET follows redirects, and each new URL is under all of these rules.
 //! - A POST is repeated while the server asks for that with `Retry-After`, within the call's timeout.
 //! - A response has at most [`EGRESS_RESPONSE_BYTES_MAX`] bytes, and every call has a timeout.
 //! - Concurrency is limited per logical cluster, per host and in total.
@@ -17,7 +18,7 @@
 //! Post ─► permits (cluster, host, total) ─► pool ─► connect (resolve, rules, TCP, TLS) ─► HTTP/1.1 or HTTP/2 ─► Bytes
 //! ```
 //!
-//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `trust`, `retry`, `redirect`, `metrics`, `waits`.
+//! Reading order: this file, `endpoint`, `address`, `concurrency_limit`, `pool`, `connect`, `proxied`, `trust`, `retry`, `redirect`, `metrics`, `waits`.
 
 pub mod address;
 mod concurrency_limit;
@@ -25,6 +26,7 @@ mod connect;
 pub mod endpoint;
 pub mod metrics;
 mod pool;
+mod proxied;
 mod redirect;
 mod retry;
 mod trust;
@@ -41,8 +43,9 @@ use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_base::net::BoxFuture;
 use hanse_metrics::exposition::Exposition;
-use http::Method;
+use hanse_proxy::environment::of_environment;
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, USER_AGENT};
+use http::{Method, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
 use rustls::ClientConfig;
@@ -126,13 +129,13 @@ pub struct Caller {
 
 impl Caller {
     /// Creates a separate client for a server that the operator configures. Tenants cannot exhaust its limits, and it
-    /// may connect to this machine.
+    /// may connect to this machine. It uses the proxy of `HTTPS_PROXY` and `NO_PROXY`, as kube-apiserver does.
     ///
     /// # Panics
     /// Never: the logical cluster's name is a valid id.
     #[must_use]
     pub fn of_operator() -> Self {
-        let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()));
+        let egress = Arc::new(HttpsEgress::new(AddressRules::default().with_loopback()).through(of_environment));
         Self { egress, cluster: ClusterId::new("system:operator").expect("it is an id") }
     }
 
@@ -266,7 +269,11 @@ pub struct HttpsEgress {
     connections: Mutex<JoinSet<()>>,
     measures: Metrics,
     reserve: fn(usize) -> bool,
+    proxy: Box<ProxyOf>,
 }
+
+/// Returns the proxy for a URL, if it has one.
+type ProxyOf = dyn Fn(&Uri) -> Option<String> + Send + Sync;
 
 impl HttpsEgress {
     /// Creates a client with these address rules.
@@ -283,6 +290,7 @@ impl HttpsEgress {
             connections: Mutex::default(),
             measures: Metrics::new(),
             reserve: |_| true,
+            proxy: Box::new(|_| None),
         }
     }
 
@@ -290,6 +298,12 @@ impl HttpsEgress {
     #[must_use]
     pub fn reserving(self, reserve: fn(usize) -> bool) -> Self {
         Self { reserve, ..self }
+    }
+
+    /// Calls a URL through the proxy that `proxy` returns for it.
+    #[must_use]
+    pub fn through(self, proxy: impl Fn(&Uri) -> Option<String> + Send + Sync + 'static) -> Self {
+        Self { proxy: Box::new(proxy), ..self }
     }
 
     /// Writes the call metrics.

@@ -235,3 +235,38 @@ async fn a_get_follows_redirects_within_the_rules() {
         assert_eq!(hook.calls.lock().unwrap().len(), calls);
     }
 }
+
+#[tokio::test]
+async fn a_proxy_gets_its_password_and_no_forbidden_address() {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+    let hook = Hook::start(Certificate::Server, true, answering(|| (200, Vec::new(), Bytes::from("yes")))).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = format!("me:hush@{}", listener.local_addr().unwrap());
+    let egress = HttpsEgress::new(AddressRules::default().with_loopback()).through(move |_| Some(proxy.clone()));
+    let server = hook.url.trim_start_matches("https://").trim_end_matches("/hook").to_owned();
+    // It refuses the first tunnel, and opens the second to the hook whatever it is asked.
+    let mut tasks = tokio::task::JoinSet::new();
+    let (head_sender, mut heads) = tokio::sync::mpsc::channel(2);
+    let address = server.clone();
+    tasks.spawn(async move {
+        for status in [407, 200] {
+            let (mut client, mut head) = (BufReader::new(listener.accept().await.unwrap().0), String::new());
+            while client.read_line(&mut head).await.unwrap() > 2 {}
+            head_sender.send(head).await.unwrap();
+            client.write_all(format!("HTTP/1.1 {status} \r\n\r\n").as_bytes()).await.unwrap();
+            if status == 200 {
+                let mut server = tokio::net::TcpStream::connect(&address).await.unwrap();
+                drop(tokio::io::copy_bidirectional(&mut client, &mut server).await);
+            }
+        }
+    });
+    let forbidden = post(&egress, "https://[fe80::1]/", Some(&hook.bundle)).await.unwrap_err().fault;
+    assert!(matches!(forbidden, Fault::ForbiddenAddress(_)), "{forbidden}");
+    let refusal = post(&egress, "https://issuer.invalid/", Some(&hook.bundle)).await.unwrap_err().to_string();
+    assert!(refusal.contains("proxyconnect") && !refusal.contains("hush"), "{refusal}");
+    assert!(heads.recv().await.unwrap().starts_with("CONNECT issuer.invalid:443 "));
+    assert_eq!(post(&egress, &hook.url, Some(&hook.bundle)).await.unwrap(), "yes");
+    let head = heads.recv().await.unwrap();
+    assert!(head.starts_with(&format!("CONNECT {server} ")) && head.contains("Basic bWU6aHVzaA=="), "{head}");
+}
