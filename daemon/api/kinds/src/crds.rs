@@ -154,6 +154,10 @@ impl CrdCache {
         if key.resource() == CRDS && key.name().split('.').next() != Some(&*kind.plural) {
             return None;
         }
+        // Nor may it open a built-in resource in another version, which would bypass that kind's validation.
+        if key.resource() == CRDS && hanse_schema::kinds::by_storage(&kind.group, &kind.plural).is_some() {
+            return None;
+        }
         Some(ServedKind {
             kind: Arc::clone(kind),
             since: object.revision(),

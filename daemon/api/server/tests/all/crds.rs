@@ -449,3 +449,16 @@ async fn a_written_status_does_not_make_a_crd_serve_another_resource() {
     region.merge(&format!("{CRDS}/tabs.example.com/status"), &json!({"status": status})).await.expect(200);
     region.get("/apis/example.com/v1/tabs").await.expect(404);
 }
+
+#[tokio::test]
+async fn a_written_status_does_not_make_a_crd_serve_a_built_in_resource() {
+    let (region, name) = (region(), "roles.rbac.authorization.k8s.io");
+    let mut roles = crd("v2");
+    roles["metadata"] = json!({"name": name, "annotations": {"api-approved.kubernetes.io": "unapproved"}});
+    roles["spec"]["group"] = "rbac.authorization.k8s.io".into();
+    roles["spec"]["names"]["plural"] = "roles".into();
+    region.post(CRDS, &roles).await.expect(201);
+    let status = json!({"status": {"acceptedNames": {"plural": "roles"}}});
+    region.merge(&format!("{CRDS}/{name}/status"), &status).await.expect(200);
+    region.get("/apis/rbac.authorization.k8s.io/v2/roles").await.expect(404);
+}
