@@ -3,6 +3,7 @@
 //!
 //! Conditions and wording are upstream's (k8s.io/apiextensions-apiserver/pkg/controller/finalizer).
 
+use hanse_schema::crd::name;
 use hanse_schema::crd::status::{self, CLEANUP};
 use hanse_schema::{kinds, metadata};
 use hanse_store::key::Key;
@@ -22,7 +23,8 @@ pub(crate) fn step(state: &State, key: &Key, task: &mut Task, now: Now) -> Step 
         return Step::Gone;
     }
     let (scope, mut batch) = (instances(key), task.batch());
-    let overlaps = key.name().split_once('.').is_some_and(|(plural, group)| kinds::by_storage(group, plural).is_some());
+    let (group, plural) = name::parts(key.name());
+    let overlaps = kinds::by_storage(group, plural).is_some();
     if overlaps || state.count(&scope) == 0 {
         let condition = if overlaps {
             let message = "instances overlap with built-in resources in storage";

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
+use hanse_schema::crd::name;
 use hanse_schema::crd::status::ESTABLISHED;
 use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::kinds;
@@ -19,12 +20,18 @@ use serde_json::Value;
 
 use crate::object::{finalizers, parse, set_list};
 
-/// Group-resource of CRDs. A CRD's name is the group-resource of its instances.
+/// Group-resource of CRDs.
 pub(crate) const CUSTOM_RESOURCE_DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
 /// The scope that holds the instances of a CRD.
 pub(crate) fn instances(key: &Key) -> Scope {
-    Scope { resource: key.name().to_owned(), cluster: Some(key.cluster()), namespace: None }
+    Scope { resource: name::resource(key.name()).to_owned(), cluster: Some(key.cluster()), namespace: None }
+}
+
+/// The key of the CRD that would define the object at a key.
+pub(crate) fn definition(key: &Key) -> Option<Key> {
+    let (plural, group) = key.resource().split_once('.').unwrap_or((key.resource(), ""));
+    Key::new(CUSTOM_RESOURCE_DEFINITIONS, &key.cluster(), "", &name::of(group, plural)?).ok()
 }
 
 /// The keys of the bound CRDs that a logical cluster's bindings serve in an API group.
@@ -172,14 +179,14 @@ impl Crds {
         if let Some(kind) = kinds::by_kind(group, version, kind) {
             return Some((kind.storage_name(), kind.namespaced));
         }
-        let likely = format!("{}s.{group}", kind.to_lowercase());
-        let likely = Key::new(CUSTOM_RESOURCE_DEFINITIONS, cluster, "", &likely).ok();
+        let likely = name::of(group, &format!("{}s", kind.to_lowercase()));
+        let likely = likely.and_then(|name| Key::new(CUSTOM_RESOURCE_DEFINITIONS, cluster, "", &name).ok());
         if let Some(found) = likely.and_then(|key| self.of(state, &key, version, kind)) {
             return Some(found);
         }
         let scope =
             Scope { resource: CUSTOM_RESOURCE_DEFINITIONS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
-        let of_group = |key: &&Key| key.name().split_once('.').is_some_and(|(_, end)| end == group);
+        let of_group = |key: &&Key| name::parts(key.name()).0 == group;
         state
             .list(&scope, None)
             .map(|(key, _)| key)
@@ -220,7 +227,7 @@ impl Crds {
             return None;
         }
         let serves = spec.versions.iter().any(|other| other.served && other.name == version);
-        (serves && spec.names.kind == kind).then(|| (key.name().to_owned(), spec.scope == "Namespaced"))
+        (serves && spec.names.kind == kind).then(|| (instances(key).resource, spec.scope == "Namespaced"))
     }
 }
 

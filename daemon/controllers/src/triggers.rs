@@ -105,7 +105,7 @@ impl Triggers {
                 items.extend(refused.cloned().map(Item::CrdNaming));
             }
         } else if !self.ending.is_empty()
-            && let Ok(crd) = Key::new(CUSTOM_RESOURCE_DEFINITIONS, &key.cluster(), "", key.resource())
+            && let Some(crd) = crate::reference::definition(key)
             && self.ending.contains(&crd)
         {
             items.push(Item::Crd(crd));

@@ -15,6 +15,7 @@ mod approval;
 pub mod compile;
 pub mod default;
 mod kinds;
+pub mod name;
 pub mod status;
 pub mod validate;
 

@@ -46,6 +46,8 @@ pub const WITH_PEOPLE: u8 = 7;
 pub const WITH_CACHES: u8 = 7;
 /// The first format in which every daemon serves a bound resource beside a CRD that waits for its name.
 pub const WITH_WAITING_CRDS: u8 = 7;
+/// The first format in which every daemon serves and finalizes a CRD in the core group.
+pub const WITH_CORE_CRDS: u8 = 7;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

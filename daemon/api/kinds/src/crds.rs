@@ -15,7 +15,7 @@ use hanse_schema::export::{BINDINGS, BOUND_CRDS};
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
-use hanse_store::format::WITH_WAITING_CRDS;
+use hanse_store::format::{WITH_CORE_CRDS, WITH_WAITING_CRDS};
 use hanse_store::home::Home;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::Object;
@@ -395,7 +395,8 @@ impl CrdCache {
     /// Does nothing for other kinds.
     ///
     /// # Errors
-    /// 503: the linearizable read of the other CRDs failed. 403, in an older format: an APIBinding binds the resource.
+    /// 503: the linearizable read of the other CRDs failed. 403, in an older format: an APIBinding binds the resource,
+    /// or it is in the core group.
     pub async fn compute_status(
         &self,
         home: &dyn Home,
@@ -409,6 +410,10 @@ impl CrdCache {
         let state = home.read_linearizable().await?;
         let own = metadata::name(crd).to_owned();
         let group = crd["spec"]["group"].as_str().unwrap_or_default().to_owned();
+        if group.is_empty() && state.format() < WITH_CORE_CRDS {
+            let why = "a CRD in the core group needs the upgrade of this region to be finalized";
+            return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, &own), why));
+        }
         // A binding holds its plural also while the group lacks its bound CRD.
         let plural = &crd["spec"]["names"]["plural"];
         let is_bound = self.bindings(&state, cluster).serving(&qualified(&group, text(plural))).is_some();
@@ -448,7 +453,7 @@ fn holder_of(group: &Value, names: &Value) -> Arc<Value> {
 
 /// The key of a custom resource's CRD. `None` for names that no CRD can have.
 pub fn crd_of(cluster: &ClusterId, group: &str, plural: &str) -> Option<Key> {
-    Key::new(CRDS, cluster, "", &format!("{plural}.{group}")).ok()
+    Key::new(CRDS, cluster, "", &hanse_schema::crd::name::of(group, plural)?).ok()
 }
 
 /// The storage scope of a logical cluster's CRDs.

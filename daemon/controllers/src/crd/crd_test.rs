@@ -149,3 +149,23 @@ fn an_instance_that_comes_late_is_not_left_behind() {
     });
     assert!(!group.exists(&widget("a", "late")) && !group.exists(&crd_key("root")));
 }
+
+#[test]
+fn a_definition_in_the_core_group_deletes_its_instances_and_no_built_in_ones() {
+    let mut group = Group::new();
+    let (held, secret) = (key("services", "root", "a", "s"), key("secrets", "root", "a", "s"));
+    group.put(&held, &object("s", "a", &["example.com/x"]));
+    group.put(&secret, &object("s", "a", &[]));
+    let [services, secrets] = ["services.core", "secrets.core"].map(|name| {
+        let (at, mut value) = (key(CUSTOM_RESOURCE_DEFINITIONS, "root", "", name), ending(&[], true));
+        value["metadata"]["name"] = name.into();
+        group.put(&at, &value);
+        at
+    });
+    group.settle();
+    assert!(group.get(&held).unwrap()["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!([&services, &secrets, &secret].map(|key| group.exists(key)), [true, false, true]);
+    group.delete(&held);
+    group.settle();
+    assert!(!group.exists(&services));
+}

@@ -26,6 +26,8 @@ use view::View;
 pub(crate) struct Leave {
     /// Whether at least one of the ConversionReview versions must be recognized.
     recognized_review: bool,
+    /// Whether the group may be empty. A CRD that has merely forgotten its group gets upstream's errors.
+    core_group: bool,
     /// Whether an invalid CA bundle is permitted.
     bad_bundle: bool,
     /// Versions with an unchanged schema, whose individual rules may exceed the cost limit.
@@ -36,15 +38,18 @@ pub(crate) struct Leave {
 
 /// Validates a new CRD.
 pub fn create(crd: &Value, causes: &mut Vec<Cause>) {
+    let view = View::of(crd);
     let leave = Leave {
         recognized_review: true,
+        core_group: is_core(crd, &view),
         bad_bundle: true,
         unchanged: BTreeSet::new(),
         many_selectable: BTreeSet::new(),
     };
     let mut findings = Findings::default();
-    let view = View::of(crd);
-    name(crd, &view, &mut findings);
+    if !leave.core_group {
+        name(crd, &view, &mut findings);
+    }
     spec::validate(&view, &leave, &mut findings);
     status(crd, &mut findings);
     stored_versions(crd, &view, &mut findings);
@@ -94,6 +99,7 @@ impl Leave {
             recognized_review: review.is_none_or(|review| {
                 review.is_empty() || review.iter().any(|version| conversion::is_recognized(version))
             }),
+            core_group: old.spec.text("group").is_empty(),
             bad_bundle: !established || conversion::has_bad_bundle(old.spec),
             unchanged: BTreeSet::new(),
             many_selectable: BTreeSet::new(),
@@ -114,6 +120,12 @@ impl Leave {
         }
         leave
     }
+}
+
+/// Whether the CRD has no group, and the name of one in the core group.
+fn is_core(crd: &Value, view: &View<'_>) -> bool {
+    let plural = Props::of(view.spec.value("names").unwrap_or(&Value::Null)).text("plural");
+    view.spec.text("group").is_empty() && super::name::of("", plural).is_some_and(|name| name == metadata::name(crd))
 }
 
 /// A CRD's name must be `<plural>.<group>`.

@@ -29,7 +29,7 @@ pub(crate) fn schema(object: &Value, causes: &mut Vec<Cause>) {
     match crd(object) {
         Err(error) => causes.push(Cause::forbidden("spec.versions", format!("invalid schema: {}", error.why()))),
         Ok(mut crd) => {
-            // Unlike a CRD, an APIResourceSchema may be in the core group, or in a group without a dot.
+            // Unlike a CRD, an APIResourceSchema may be in any group without a dot. Its name has other rules.
             if group.is_empty() || dns_1035_label(group).is_empty() {
                 crd["spec"]["group"] = "example.com".into();
             }

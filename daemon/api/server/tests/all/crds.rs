@@ -68,6 +68,29 @@ async fn a_workspace_defines_the_kinds_of_kubernetes_groups_without_a_dot() {
 }
 
 #[tokio::test]
+async fn a_workspace_defines_kinds_in_the_core_group() {
+    let region = region();
+    let named = |name: &str, group: &str| {
+        let mut crd = crd("v1");
+        (crd["metadata"]["name"], crd["spec"]["group"]) = (json!(name), json!(group));
+        crd
+    };
+    assert!(region.post(CRDS, &named("crontabs.core", "")).await.failure(403).contains("upgrade"));
+    apply(&region.home, vec![Operation::RaiseFormat { to: hanse_store::format::NEWEST, roster: 0 }]);
+    assert!(region.post(CRDS, &named("crontabs.example.com", "")).await.failure(422).contains("spec.group: Required"));
+    region.post(CRDS, &named("crontabs.core", "core")).await.failure(422);
+    region.post(CRDS, &named("crontabs.core", "")).await.expect(201);
+    region.merge(&format!("{CRDS}/crontabs.core"), &json!({"metadata": {"labels": {"a": "b"}}})).await.expect(200);
+    let object = json!({"apiVersion": "v1", "kind": "CronTab", "metadata": {"name": "c"}});
+    region.post("/api/v1/namespaces/default/crontabs", &object).await.expect(201);
+    assert_eq!(region.get("/api/v2/crontabs").await.expect(200)["items"][0]["apiVersion"], "v2");
+    region.get("/apis/core/v1/crontabs").await.failure(404);
+    let discovery = region.get("/api/v1").await.expect(200).to_string();
+    assert!(discovery.contains(r#""crontabs""#) && discovery.contains(r#""secrets""#), "{discovery}");
+    assert!(region.get("/openapi/v3/api/v1").await.expect(200)["paths"]["/api/v1/crontabs"].is_object());
+}
+
+#[tokio::test]
 async fn a_scale_is_written_at_a_revision_only_where_it_names_one() {
     let region = defined().await;
     let path = format!("{V1}/c/scale");

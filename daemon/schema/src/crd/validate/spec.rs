@@ -17,7 +17,9 @@ const GROUPS_WITHOUT_DOT: [&str; 5] = ["apps", "autoscaling", "batch", "extensio
 /// Validates `spec`.
 pub(super) fn validate(view: &View<'_>, leave: &Leave, findings: &mut Findings) {
     let root = Path::at("spec");
-    group(view.spec.text("group"), findings);
+    if !leave.core_group {
+        group(view.spec.text("group"), findings);
+    }
     match view.spec.text("scope") {
         "" => findings.add(|| Cause::required("spec.scope", "")),
         "Cluster" | "Namespaced" => {}
