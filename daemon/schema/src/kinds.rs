@@ -101,6 +101,19 @@ pub fn storage_kind(kind: &Kind) -> &Kind {
     by_storage(&kind.storage.0, &kind.storage.1).map_or(kind, |stored| stored)
 }
 
+/// A read-only kind for objects of any schema, of which only the metadata may be shown. `storage` is its whole
+/// [storage name](Kind::storage_name).
+#[must_use]
+pub fn metadata_only(group: &str, version: &str, plural: &str, storage: String) -> Kind {
+    Kind {
+        group: group.to_owned().into(),
+        version: version.to_owned().into(),
+        plural: plural.to_owned().into(),
+        storage: ("".into(), storage.into()),
+        ..core_kind("PartialObjectMetadata", &crate::types::meta::partial::PARTIAL_OBJECT_METADATA).read_only()
+    }
+}
+
 /// The settings that most Kubernetes kinds share. The caller sets names and storage.
 fn core_kind(kind: &'static str, object: &'static TypeDescriptor) -> Kind {
     Kind {

@@ -182,6 +182,7 @@ impl Content {
     /// not include the object at [`uncounted`].
     pub(crate) fn count(&self, scope: &Scope) -> Option<u64> {
         match (&scope.cluster, scope.namespace.as_deref()) {
+            (None, None) if scope.family().is_some() => None,
             (None, None) => Some(self.totals.get(&*scope.resource).copied().unwrap_or(0)),
             // An object without a namespace is not counted by namespace.
             (_, Some("")) | (None, Some(_)) => None,

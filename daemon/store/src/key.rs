@@ -23,6 +23,10 @@ pub struct Key(Arc<[u8]>);
 pub struct KeyError(pub &'static str);
 
 const NUL: u8 = 0;
+/// Separates a resource from its qualifier, such as the identity of an export.
+const QUALIFIER: u8 = b':';
+/// The end of a [`Scope::resource`] that stands for a family.
+const FAMILY: &str = ":*";
 /// The maximum length of a resource, namespace or name. Kubernetes' own limits are lower.
 pub const KEY_PART_BYTES_MAX: usize = 512;
 
@@ -65,6 +69,11 @@ impl Key {
     /// The prefix of all keys of this key's resource and logical cluster. It names a topic of the hub.
     pub(crate) fn cluster_prefix(&self) -> &[u8] {
         &self.0[..=self.end_of(1)]
+    }
+
+    /// The resource without its qualifier. It names a topic of the hub: that of the resource's family.
+    pub(crate) fn family(&self) -> &[u8] {
+        &self.0[..memchr::memchr2(QUALIFIER, NUL, &self.0).unwrap_or_default()]
     }
 
     /// The offset of the NUL that ends a part.
@@ -213,7 +222,7 @@ impl From<Key> for Vec<u8> {
 /// A list's range: all objects of one resource, in all logical clusters, in one, or in one namespace of one.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Scope {
-    /// Group-resource.
+    /// Group-resource, or the result of [`Scope::family_of`].
     pub resource: String,
     /// One logical cluster, or all of the group's (a wildcard request).
     pub cluster: Option<ClusterId>,
@@ -228,16 +237,31 @@ impl Scope {
         Self { resource: resource.to_owned(), cluster: None, namespace: None }
     }
 
+    /// The name of a resource's *family*: the resource itself, and every `<resource>:<qualifier>`. It is valid in a
+    /// scope without a logical cluster, for lists, counts and subscriptions.
+    #[must_use]
+    pub fn family_of(resource: &str) -> String {
+        format!("{resource}{FAMILY}")
+    }
+
+    /// The resource whose family this scope covers.
+    pub(crate) fn family(&self) -> Option<&[u8]> {
+        self.resource.strip_suffix(FAMILY).filter(|_| self.cluster.is_none()).map(str::as_bytes)
+    }
+
     /// The key of an object in the scope; `None` without a logical cluster, or if the parts form no key.
     #[must_use]
     pub fn key(&self, name: &str) -> Option<Key> {
         Key::new(&self.resource, self.cluster.as_ref()?, self.namespace.as_deref().unwrap_or_default(), name).ok()
     }
 
-    /// The prefix of all keys of the scope. A namespace across all logical clusters has no prefix of its own: that
-    /// scope gets the resource's prefix, and [`Scope::contains`] must filter the keys.
+    /// The prefix of all keys of the scope. A namespace across all logical clusters and a family have no prefix of
+    /// their own: they get a shorter one, and [`Scope::contains`] must filter the keys.
     #[must_use]
     pub fn prefix(&self) -> Vec<u8> {
+        if let Some(family) = self.family() {
+            return family.to_vec();
+        }
         let mut prefix = Vec::from(self.resource.as_bytes());
         prefix.push(NUL);
         if let Some(cluster) = &self.cluster {
@@ -256,13 +280,15 @@ impl Scope {
         Self { resource: self.resource.clone(), cluster: self.cluster.clone(), namespace: None }.prefix()
     }
 
-    /// The range of keys that begin with [`Scope::prefix`], for a map's `range`.
+    /// A range that holds all keys of the scope, for a map's `range`.
     #[must_use]
     pub fn range(&self) -> (Bound<Key>, Bound<Key>) {
         let start = self.prefix();
         let mut end = start.clone();
-        // The prefix ends with a zero byte. Replacing it with 1 gives the exclusive upper bound.
-        if let Some(last) = end.last_mut() {
+        if self.family().is_some() {
+            end.push(QUALIFIER + 1);
+        } else if let Some(last) = end.last_mut() {
+            // The prefix ends with a zero byte. Replacing it with 1 gives the exclusive upper bound.
             *last = 1;
         }
         (Bound::Included(Key(Arc::from(start))), Bound::Excluded(Key(Arc::from(end))))
@@ -271,6 +297,9 @@ impl Scope {
     /// Whether the object at the key belongs to the scope.
     #[must_use]
     pub fn contains(&self, key: &Key) -> bool {
+        if let Some(family) = self.family() {
+            return key.family() == family && self.namespace.as_ref().is_none_or(|own| own == key.namespace());
+        }
         let parts =
             [Some(self.resource.as_str()), self.cluster.as_ref().map(ClusterId::as_str), self.namespace.as_deref()];
         let behind = parts.into_iter().try_fold(key.as_bytes(), |rest, part| {

@@ -255,12 +255,9 @@ impl State {
             (Some(after), Bound::Included(first)) if after >= first => Bound::Excluded(after.clone()),
             _ => start,
         };
-        let namespace = if scope.cluster.is_none() { scope.namespace.as_deref() } else { None };
+        let is_exact = scope.cluster.is_some() || scope.namespace.is_none() && scope.family().is_none();
         let within = ordered(&start, &end).then(|| self.objects.range::<_, Key>((start, end)));
-        within
-            .into_iter()
-            .flatten()
-            .filter(move |(key, _)| namespace.is_none_or(|namespace| key.namespace() == namespace))
+        within.into_iter().flatten().filter(move |(key, _)| is_exact || scope.contains(key))
     }
 
     /// The number of all objects.
@@ -269,8 +266,8 @@ impl State {
         self.objects.len() as u64
     }
 
-    /// The number of objects in the scope. Reads a counter, except for a namespace across all logical clusters, which
-    /// needs a scan.
+    /// The number of objects in the scope. Reads a counter, except for a family or a namespace across all logical
+    /// clusters, which need a scan.
     #[must_use]
     pub fn count(&self, scope: &Scope) -> u64 {
         match self.content.count(scope) {

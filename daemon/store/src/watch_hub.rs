@@ -1,8 +1,8 @@
 //! Publishes a replica's newest state to readers and wakes its watchers.
 //!
-//! A watcher subscribes to a topic: one resource, in one logical cluster or in all. The applier stores the state,
-//! appends the new events to a small ring buffer for each topic that has subscribers, and wakes them. A topic without
-//! subscribers costs nothing. The applier never waits for a watcher and buffers nothing per watcher. A watcher that
+//! A watcher subscribes to a topic: one resource in one logical cluster or in all, or a resource's family. The applier
+//! stores the state, appends the new events to a small ring buffer for each topic that has subscribers, and wakes them.
+//! A topic without subscribers costs nothing. The applier never waits for a watcher and buffers nothing per watcher. A watcher that
 //! falls behind the ring reads the state's history window, and gets `Compacted` (410) when it has fallen behind that,
 //! too.
 //!
@@ -227,7 +227,7 @@ impl WatchHub {
 }
 
 impl Topics {
-    /// Appends each event to the rings of its two topics, if they exist. Returns the topics to wake.
+    /// Appends each event to the rings of its three topics, if they exist. Returns the topics to wake.
     fn hand_out(&mut self, events: &[Arc<Event>]) -> Vec<Arc<Topic>> {
         let mut touched = Vec::new();
         if self.by_prefix.is_empty() {
@@ -237,7 +237,7 @@ impl Topics {
             if Mutant::WatchSkips.lives() && event.revision.0.is_multiple_of(16) {
                 continue;
             }
-            for prefix in [event.key.cluster_prefix(), event.key.resource_prefix()] {
+            for prefix in [event.key.cluster_prefix(), event.key.resource_prefix(), event.key.family()] {
                 let Some(WatchedTopic { topic, .. }) = self.by_prefix.get(prefix) else { continue };
                 let mut ring = locked(&topic.ring);
                 ring.events.push_back(Arc::clone(event));

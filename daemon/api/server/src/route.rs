@@ -3,6 +3,7 @@
 mod access_pages;
 pub mod admin;
 mod agent;
+mod any_schema;
 pub(crate) mod attribution;
 pub(crate) mod authenticated_request;
 pub(crate) mod authorization;
@@ -118,6 +119,9 @@ pub(crate) async fn route(
     let (found, claim) = match (permit.opened(), by_plural(&path.group, &path.version, &path.resource)) {
         (Some(ProviderTarget::Resource(found, claim)), _) => (found.clone(), Some(&**claim)),
         (_, Some(kind)) => (ServedKind::built_in(kind), None),
+        (None, None) if is_whole_wildcard(&authenticated.request, &permit) => {
+            (Box::pin(any_schema::kind(services, path, &authenticated.headers)).await?, None)
+        }
         (_, None) => (custom(services, cluster, (path, authenticated.request.identity.as_deref())).await?, None),
     };
     if path.group == hanse_schema::people::GROUP && !path.verb.reads() && found.crd.is_none() {
@@ -128,6 +132,11 @@ pub(crate) async fn route(
         return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
     }
     serve_here(services, admission, &mut authenticated, &target).await
+}
+
+/// Whether the request reads all logical clusters of this group, outside any virtual workspace and identity.
+fn is_whole_wildcard(request: &Request, permit: &Permit) -> bool {
+    matches!(permit.target(), RouteTarget::Wildcard) && request.identity.is_none() && request.service().is_empty()
 }
 
 /// Serves or forwards a request whose path names no resource.

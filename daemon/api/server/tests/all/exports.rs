@@ -19,6 +19,7 @@ mod references;
 mod relocation;
 mod roles;
 mod warnings;
+mod wildcard;
 
 use hanse_schema::export::condition;
 use serde_json::{Value, json};

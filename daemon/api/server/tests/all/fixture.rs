@@ -511,7 +511,8 @@ impl Region {
         self.stream(&format!("GET {path}"), &[("accept", "application/json;as=Table;v=v1;g=meta.k8s.io")]).await
     }
 
-    async fn stream(&self, line: &str, headers: &[(&str, &str)]) -> Watcher {
+    /// Opens a watch with these headers.
+    pub(crate) async fn stream(&self, line: &str, headers: &[(&str, &str)]) -> Watcher {
         let response = self.api.respond(request(line, headers, ""), None).await;
         assert_eq!(response.status(), 200);
         Watcher { frames: BodyStream::new(response.into_body()), rest: Vec::new() }
