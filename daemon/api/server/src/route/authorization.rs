@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::cause::quote;
 use hanse_schema::export;
+use hanse_store::state::State;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::lifecycle::Controller;
@@ -385,6 +386,16 @@ fn hide_from_strangers(
     Ok(())
 }
 
+/// As in kcp, `system:masters` list a deleted logical cluster, to see that nothing is left. Any group can answer that.
+/// An unknown id gets no such answer: its workspace may be new in another region.
+fn deleted(state: &State, id: ClusterId, authenticated: &AuthenticatedRequest<'_>) -> Option<ClusterLocation> {
+    let AuthenticatedRequest { request, user, .. } = authenticated;
+    let is_list = matches!(&request.kind, RequestKind::Resource(path) if path.verb == Verb::List);
+    let is_deleted = state.tree().get(&id).is_some_and(|node| node.row.deleted);
+    (is_list && is_deleted && user.is_master() && request.service().is_empty())
+        .then(|| ClusterLocation { cluster: id, group: state.group().clone() })
+}
+
 /// Finds the logical cluster. Only administrators learn that it does not exist.
 async fn find(
     services: &Services,
@@ -404,6 +415,9 @@ async fn find(
     if let Some(located) =
         text.id().and_then(|id| orphan::deleted_parent(&home.read_local(), id, &authenticated.request))
     {
+        return Ok(located);
+    }
+    if let Some(located) = text.id().and_then(|id| deleted(&home.read_local(), id, authenticated)) {
         return Ok(located);
     }
     // A child can be placed here before this region has learned of its parent.

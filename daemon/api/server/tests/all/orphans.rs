@@ -99,3 +99,16 @@ async fn an_order_names_a_grandchild_that_another_region_has_just_acknowledged()
     let state = all[1].home.read_local();
     assert_eq!(state.doomed().cloned().collect::<Vec<_>>(), [state.resolve("root:acme:shop:new").unwrap()]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn masters_see_that_a_deleted_workspace_is_empty() {
+    let all = raised().await;
+    let gone = orphaned(&all).await;
+    for region in &all {
+        let namespaces = format!("{gone}/api/v1/namespaces");
+        assert_eq!(region.get_by("master", &namespaces).await.expect(200)["items"], json!([]));
+        region.by("master", &format!("POST {namespaces}"), &named("new")).await.failure(404);
+        region.get_by("alice", &namespaces).await.failure(403);
+        region.get_by("master", "/clusters/unknown/api/v1/namespaces").await.failure(404);
+    }
+}
