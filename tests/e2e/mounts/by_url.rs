@@ -174,8 +174,12 @@ fn a_mount_reaches_only_what_egress_allows_and_an_ordinary_workspace_stays_one()
         let (admin, clusters, mut tasks) = (federation.client("eu-1")?, Clusters::start()?, JoinSet::new());
         let prod = mount(&admin, "eu").await?;
         set_status(&admin, &with_tls(&clusters, &mut tasks).await?).await?;
+        shows(&admin, "Unavailable", "[egress] rules forbid").await?;
+        is_away(&admin, "[egress] rules forbid").await?;
+        // The rules do not apply to a workspace of the federation, though it has such an address.
+        let other = admin.post(WORKSPACES, &workspace("other", None)).await?.ok()?;
+        set_status(&admin, &json!({"phase": "Ready", "URL": other["spec"]["URL"]})).await?;
         shows(&admin, "Ready", "True").await?;
-        is_away(&admin, "not one that may be called").await?;
 
         // As release 0.2.0 has stored it: with the reference, and without the mark.
         admin.post(WORKSPACES, &workspace("old", None)).await?.ok()?;

@@ -116,6 +116,12 @@ pub trait Egress: Send + Sync + 'static {
     fn open<'a>(&'a self, _endpoint: &'a Endpoint) -> BoxFuture<'a, Result<stream::Stream, Fault>> {
         Box::pin(std::future::ready(Err(Fault::Broken("this client opens no connections".to_owned()))))
     }
+
+    /// Whether the rules forbid every address of the endpoint now. It makes no connection, and has no timeout. A name
+    /// that does not resolve is not forbidden.
+    fn forbids<'a>(&'a self, _endpoint: &'a Endpoint) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(false))
+    }
 }
 
 /// A client, and the logical cluster whose limits its calls count against.
@@ -410,6 +416,13 @@ impl HttpsEgress {
 impl Egress for HttpsEgress {
     fn open<'a>(&'a self, endpoint: &'a Endpoint) -> BoxFuture<'a, Result<stream::Stream, Fault>> {
         Box::pin(stream::open(self, endpoint))
+    }
+
+    fn forbids<'a>(&'a self, endpoint: &'a Endpoint) -> BoxFuture<'a, bool> {
+        Box::pin(async {
+            let addresses = connect::resolve(endpoint, &self.resolutions).await;
+            addresses.is_ok_and(|all| !all.iter().any(|address| self.rules.allow(address.ip())))
+        })
     }
 
     fn post(&self, call: Post) -> BoxFuture<'_, Result<Bytes, EgressError>> {

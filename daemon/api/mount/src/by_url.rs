@@ -17,6 +17,7 @@ use hanse_store::txn::{Operation, Precondition, Txn};
 use hanse_store::workspace::PHASE_LABEL;
 use serde_json::{Value, json};
 
+use crate::egress_checks::EgressChecks;
 use crate::object::{self, API_VERSION, referred, time};
 use crate::reconciler::{NOT_FOUND, condition, row};
 use hanse_api_egress::endpoint::Endpoint;
@@ -104,7 +105,13 @@ fn marked(state: &State, cluster: &ClusterId) -> Option<(ClusterId, Value)> {
 }
 
 /// The copies that this group must write or delete, and whether it has the parent of any such mount.
-pub(crate) fn copies(state: &State, crds: &CrdCache, random: &dyn Random, time_ms: u64) -> (Vec<Txn>, bool) {
+pub(crate) fn copies(
+    state: &State,
+    crds: &CrdCache,
+    checks: &mut EgressChecks,
+    random: &dyn Random,
+    time_ms: u64,
+) -> (Vec<Txn>, bool) {
     let (mut txns, mut has_mounts) = (Vec::new(), false);
     for id in state.possible_mounts() {
         let Some((parent, workspace)) = marked(state, id).filter(|(parent, _)| state.cluster(parent).is_some()) else {
@@ -112,7 +119,7 @@ pub(crate) fn copies(state: &State, crds: &CrdCache, random: &dyn Random, time_m
         };
         has_mounts = true;
         let Ok(key) = Key::new(MOUNTS, &parent, "", id.as_str()) else { continue };
-        let status = status(state, crds, &parent, &workspace["spec"]["mount"]["ref"]);
+        let Some(status) = status(state, crds, checks, &parent, &workspace["spec"]["mount"]["ref"]) else { continue };
         let mut operations = Vec::from_iter(row(state, &key, id, &status, time_ms));
         let stored = state.get(&key);
         let old = stored.and_then(|stored| parsed(&stored.bytes()).ok());
@@ -156,8 +163,14 @@ fn leftovers(state: &State, time_ms: u64) -> Vec<Txn> {
     txns
 }
 
-/// The status of a ClusterMount for the object that a reference names.
-fn status(state: &State, crds: &CrdCache, parent: &ClusterId, reference: &Value) -> Value {
+/// The status of a ClusterMount for the object that a reference names. `None` while its URL waits for a check.
+fn status(
+    state: &State,
+    crds: &CrdCache,
+    checks: &mut EgressChecks,
+    parent: &ClusterId,
+    reference: &Value,
+) -> Option<Value> {
     let (api_version, kind, name) =
         (text(&reference["apiVersion"]), text(&reference["kind"]), text(&reference["name"]));
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
@@ -166,18 +179,22 @@ fn status(state: &State, crds: &CrdCache, parent: &ClusterId, reference: &Value)
         parsed(&state.get(&Key::new(&found.kind.storage_name(), parent, namespace, name).ok()?)?.bytes()).ok()
     });
     let not_ready =
-        |phase: &str, why: &str| json!({"phase": phase, "message": format!("{kind:.64} \"{name:.253}\"{why}")});
+        |phase: &str, why: &str| Some(json!({"phase": phase, "message": format!("{kind:.64} \"{name:.253}\"{why}")}));
     let Some(object) = object else { return not_ready(NOT_FOUND, " not found") };
     let own = &object["status"];
     if own["phase"] != "Ready" {
         return not_ready("Connecting", " is not Ready: see its status");
     }
-    if let Err(why) = endpoint(own) {
-        return not_ready("Connecting", &format!(": {why}"));
+    let server = match endpoint(own) {
+        Ok(server) => server,
+        Err(why) => return not_ready("Connecting", &format!(": {why}")),
+    };
+    if workspace_at(state, text(&own["URL"]).trim_end_matches('/')).is_none() && checks.is_forbidden(server)? {
+        return not_ready("Connecting", ": the operator's [egress] rules forbid the address of status.URL");
     }
     let mut status = json!({"URL": own["URL"], "phase": "Ready"});
     if !text(&own["caBundle"]).is_empty() {
         status["caBundle"] = own["caBundle"].clone();
     }
-    status
+    Some(status)
 }

@@ -17,11 +17,13 @@
 //! Requests enter through `route` in `hanse_api_server`. `hanse_runner` runs the [`reconciler`] while this daemon
 //! leads, and retries a failed step.
 //!
-//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency_limit`, `watch`, `redirect`, [`reconciler`].
+//! Reading order: `object`, `tunnel`, `tunnels`, `presence`, `concurrency_limit`, `watch`, `redirect`, [`reconciler`]
+//! with `egress_checks`.
 
 pub mod by_url;
 pub mod concurrency_limit;
 pub mod direct;
+mod egress_checks;
 pub mod object;
 pub mod presence;
 pub mod reconciler;

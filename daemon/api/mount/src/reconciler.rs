@@ -25,9 +25,11 @@ use hanse_tunnel::message::TEXT_CHARS_MAX;
 use serde_json::{Value, json};
 
 use super::by_url;
+use super::egress_checks::EgressChecks;
 use super::object::{self, Agent, Mount, reference, time, unix_ms};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
+use hanse_api_egress::Egress;
 use hanse_api_http::federation::Federation;
 use hanse_api_kinds::crds::CrdCache;
 use hanse_api_kinds::stored_object::{draft, parsed, set_label};
@@ -54,6 +56,7 @@ pub struct MountReconciler {
     random: Arc<dyn Random>,
     /// Its own, with only the kinds that mounts name.
     crds: CrdCache,
+    checks: EgressChecks,
     /// The mounts that were not ready in the last step.
     failing: BTreeSet<Key>,
 }
@@ -74,8 +77,10 @@ impl MountReconciler {
         federation: Arc<dyn Federation>,
         clock: Arc<dyn Clock>,
         random: Arc<dyn Random>,
+        egress: Arc<dyn Egress>,
     ) -> Self {
-        Self { tunnels, federation, clock, random, crds: CrdCache::default(), failing: BTreeSet::new() }
+        let checks = EgressChecks::new(egress);
+        Self { tunnels, federation, clock, random, crds: CrdCache::default(), checks, failing: BTreeSet::new() }
     }
 
     async fn step(&mut self) -> Result<Wake, ReconcileError> {
@@ -85,9 +90,15 @@ impl MountReconciler {
         let mounts = scope(MOUNTS, None);
         let has_mounts = state.list(&mounts, None).any(|(key, _)| state.cluster(&key.cluster()).is_some());
         let tunnel_changed = self.tunnels.changed();
-        let Plan { mut txns, polls } = self.plan(&state).await;
+        let Plan { mut txns, mut polls } = self.plan(&state).await;
         txns.extend(rows_apart(&state, self.clock.wall_ms()));
-        let (copies, has_objects) = by_url::copies(&state, &self.crds, &*self.random, self.clock.wall_ms());
+        let copy = |checks: &mut _| by_url::copies(&state, &self.crds, checks, &*self.random, self.clock.wall_ms());
+        let (mut copies, has_objects) = copy(&mut self.checks);
+        if self.checks.round().await {
+            // The round may have left some URLs to the next step.
+            polls = true;
+            (copies, _) = copy(&mut self.checks);
+        }
         txns.extend(copies);
         drop(state);
         let outcomes: Vec<_> =

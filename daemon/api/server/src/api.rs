@@ -504,8 +504,9 @@ impl Api {
     /// The reconciler of mounted clusters, for the group's leader to run.
     #[must_use]
     pub fn mount_reconciler(&self) -> MountReconciler {
-        let Services { tunnels, federation, clock, random, .. } = &*self.services;
-        MountReconciler::new(Arc::clone(tunnels), Arc::clone(federation), Arc::clone(clock), Arc::clone(random))
+        let Services { tunnels, federation, clock, random, egress, .. } = &*self.services;
+        let (tunnels, egress) = (Arc::clone(tunnels), Arc::clone(egress));
+        MountReconciler::new(tunnels, Arc::clone(federation), Arc::clone(clock), Arc::clone(random), egress)
     }
 
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.
