@@ -204,6 +204,16 @@ impl<'a> Party<'a> {
                 });
                 continue;
             };
+            if !self.bound.contains_key(storage) && self.bound.keys().any(|own| shown_name(own) == shown_name(storage))
+            {
+                let why = format!(
+                    "the export has another identity than the objects of {}, which are served as they were: ask its \
+                     owner to restore the identity, or delete the objects",
+                    shown_name(storage)
+                );
+                problems.push(("IdentityChanged", why));
+                continue;
+            }
             if !self.bound.contains_key(storage)
                 && let Err(why) = names.take(changes, &resource, metadata::name(self.object))
             {
@@ -319,6 +329,9 @@ impl Names {
             }
             let stored = holders.into_iter().find_map(|holder| Some((holder.binding?, holder.crd?.name().to_owned())));
             if let Some((other, export)) = self.taken.get(&name).cloned().or(stored) {
+                if other == binding {
+                    return Err(format!("another resource of this binding has the name {name}"));
+                }
                 changes.depends_on(waiting, (BINDINGS, "", &other));
                 changes.depends(waiting, Dependency::Export(export));
                 return Err(format!("APIBinding {} has the name {name}", json!(other)));

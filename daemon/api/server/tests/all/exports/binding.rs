@@ -216,3 +216,20 @@ async fn a_built_in_export_names_its_resources() {
     let export = crate::fixture::region().get(&format!("{V1}/apiexports/topology.kcp.io")).await.expect(200);
     assert_eq!(export["spec"]["latestResourceSchemas"][0], "built-in.partitions.topology.kcp.io");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_binding_keeps_its_objects_and_says_why_when_its_export_gets_another_identity() {
+    let all = bound(&Value::Null).await;
+    let (eu, us) = (&all[0], &all[1]);
+    eu.delete(&format!("{ACME}{EXPORTS}/boats")).await.expect(200);
+    eu.delete(&format!("{ACME}/api/v1/namespaces/kcp-system/secrets/boats")).await.expect(200);
+    eu.post(&format!("{ACME}{EXPORTS}"), &export_of("boats", &["a.boats"])).await.expect(201);
+    rest(&all).await;
+    assert_eq!(says(&us.binding("boats").await, "BindingUpToDate"), "IdentityChanged");
+    us.delete(&format!("{GLOBEX}{BOATS}/cog")).await.expect(200);
+    rest(&all).await;
+    let binding = us.binding("boats").await;
+    let identity = eu.get(&format!("{ACME}{EXPORTS}/boats")).await.expect(200)["status"]["identityHash"].take();
+    assert_eq!(says(&binding, "BindingUpToDate"), "True");
+    assert_eq!(binding["status"]["boundResources"][0]["schema"]["identityHash"], identity);
+}
