@@ -141,6 +141,10 @@ const DIAGNOSIS: &[Step] = &[
         &["root:shop binds no export", "in region us", "--accept secrets"],
     ),
     works(
+        "hanse api bind root:tenancy.kcp.io -w prov; hanse api bind root:migration.kcp.io -w prov; hanse api status -w prov",
+        &["serves workspaces.tenancy.kcp.io", "root:migration.kcp.io is bound in root:prov", "has lately watched"],
+    ),
+    works(
         "until at root:shop describe apibinding boats | grep 'Warning *UndecidedClaims'; do sleep 0.1; done",
         &["undecided claims on secrets:"],
     ),

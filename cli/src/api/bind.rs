@@ -1,6 +1,7 @@
 //! `hanse api bind`. It accepts no claim unless the user names it.
 
 use clap::Args;
+use hanse_schema::export::BUILT_IN_EXPORTS;
 use hanse_schema::value::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -34,7 +35,12 @@ impl Bind {
     pub(super) fn run(&self, kube: &Kube, workspace: &str) -> Result<(String, Value), ClientError> {
         let (path, name) = catalog::reference(workspace, &self.export)?;
         let collection = format!("/clusters/{workspace}{APIS}/v1alpha2/apibindings");
-        let (all, export) = (kube.get(&collection)?, catalog::find(kube, (&path, name), "binds")?);
+        let all = kube.get(&collection)?;
+        // The catalog leaves out the built-in exports. The server checks the right to bind them.
+        let export = match path == "root" && BUILT_IN_EXPORTS.contains(&name) {
+            true => Some(json!({"cluster": path, "name": name})),
+            false => catalog::find(kube, (&path, name), "binds")?,
+        };
         let mut bindings = items(&all["items"]).to_vec();
         bindings
             .retain(|binding| binding["metadata"]["deletionTimestamp"].is_null() && reference(binding)["name"] == name);
@@ -72,6 +78,10 @@ impl Bind {
     }
 
     fn change(&self, kube: &Kube, collection: &str, stored: &Value) -> Result<Value, ClientError> {
+        // The default bindings of built-in exports cannot be written.
+        if self.accept.is_empty() && self.reject.is_empty() {
+            return Ok(stored.clone());
+        }
         let (mut binding, claims) = (stored.clone(), items(&stored["status"]["exportPermissionClaims"]));
         binding["spec"]["permissionClaims"] =
             self.decisions(claims, items(&stored["spec"]["permissionClaims"]))?.into();

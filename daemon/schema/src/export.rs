@@ -16,6 +16,8 @@ use crate::value::{items, text};
 
 /// The API group of exports and bindings.
 pub const GROUP: &str = "apis.kcp.io";
+/// kcp's own exports in `root`. Every workspace serves their kinds, with or without a binding.
+pub const BUILT_IN_EXPORTS: [&str; 3] = ["tenancy.kcp.io", "topology.kcp.io", "migration.kcp.io"];
 /// The API group of cached resources.
 pub const CACHE_GROUP: &str = "cache.kcp.io";
 /// The group-resource under which ClusterCachedResources are stored.

@@ -18,7 +18,7 @@ use super::changes::{CLAIMS_DECIDED, Changes, PROVIDER_WATCHING, Problem, listed
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::dependency::Dependency;
 use super::offer::{Offer, Resource};
-use super::{claims, presence, shortage};
+use super::{claims, presence, shortage, system};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
 use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
@@ -263,7 +263,10 @@ impl<'a> Party<'a> {
         if changes.state.format() >= WITH_BINDING_WARNINGS {
             let undecided = claims::undecided(object, offer.as_ref());
             changes.set_condition(object, CLAIMS_DECIDED, undecided.as_ref());
-            changes.set_condition(object, PROVIDER_WATCHING, presence::problem(changes.state, export).as_ref());
+            // The server itself provides the built-in exports.
+            let is_built_in = offer.as_ref().is_some_and(|offer| system::is_export(&offer.origin.cluster, &offer.name));
+            let absence = presence::problem(changes.state, export).filter(|_| !is_built_in);
+            changes.set_condition(object, PROVIDER_WATCHING, absence.as_ref());
         }
         changes.set_path(object);
         set_label(object, EXPORT_LABEL, &hashed(export));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
-use hanse_schema::export::{BINDINGS, GROUP};
+use hanse_schema::export::{BINDINGS, BUILT_IN_EXPORTS, GROUP};
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
@@ -21,17 +21,14 @@ use hanse_api_kinds::stored_object::{CLUSTER_ANNOTATION, parsed, uuid_of};
 use hanse_api_kinds::workspace_type::SYSTEM_EXPORTS;
 use hanse_api_publication::excerpt::EXPORTS;
 
-/// A built-in export that no workspace binds by default. Its kind is served without a binding, too.
-const MIGRATION: &str = "migration.kcp.io";
-
 /// The state for a read of this kind, with the synthesized objects added.
 pub fn shown(state: Arc<State>, cluster: Option<&ClusterId>, kind: &Kind) -> Arc<State> {
     let Some(cluster) = cluster.filter(|_| kind.group == GROUP) else { return state };
     let Some(since) = created(&state, cluster) else { return state };
     let (resource, since) = (kind.storage_name(), since.as_str());
-    let implied = SYSTEM_EXPORTS.into_iter().chain([MIGRATION]).filter_map(|name| {
+    let implied = BUILT_IN_EXPORTS.into_iter().filter_map(|name| {
         let (mut object, conditions): (_, &[&str]) = match &*resource {
-            BINDINGS if name != MIGRATION => {
+            BINDINGS if SYSTEM_EXPORTS.contains(&name) => {
                 (binding(cluster, name), &["Ready", "APIExportValid", "BindingUpToDate", "InitialBindingCompleted"])
             }
             EXPORTS if cluster.as_str() == ROOT => (with_resources(export(name)), &["IdentityValid"]),
@@ -58,7 +55,7 @@ pub fn created(state: &State, cluster: &ClusterId) -> Option<String> {
 
 /// Whether `name` is one of the built-in exports and `cluster` is `root`.
 pub fn is_export(cluster: &ClusterId, name: &str) -> bool {
-    cluster.as_str() == ROOT && (SYSTEM_EXPORTS.contains(&name) || name == MIGRATION)
+    cluster.as_str() == ROOT && BUILT_IN_EXPORTS.contains(&name)
 }
 
 pub(super) fn export(name: &str) -> Value {
