@@ -70,7 +70,7 @@ pub(super) fn bound_to(binding: &Value) -> [&str; 2] {
     [provider_of(binding), text(&reference(binding)["name"])]
 }
 
-/// Whether a provider has lately watched in the binding's region. `None` if an older daemon is there.
+/// Whether a provider has lately watched the binding's workspace. `None` if an older daemon is there.
 pub(super) fn is_watched(binding: &Value) -> Option<bool> {
     condition(binding, WATCHING)["status"].as_str().map(|status| status == "True")
 }
@@ -102,7 +102,7 @@ fn described(binding: &Value, workspace: &str) -> Vec<String> {
         lines.push(format!("    to read and decide them: hanse api bind :{export} -w :{workspace}"));
     }
     lines.push(match is_watched(binding) {
-        Some(true) => "  a provider has lately watched in this region".to_owned(),
+        Some(true) => "  a provider has lately watched this workspace".to_owned(),
         Some(false) => format!("  {}", text(&condition(binding, WATCHING)["message"])),
         None => "  whether a provider watches is not known: this region has a daemon of an older version".to_owned(),
     });

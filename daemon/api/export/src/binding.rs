@@ -265,7 +265,7 @@ impl<'a> Party<'a> {
             changes.set_condition(object, CLAIMS_DECIDED, undecided.as_ref());
             // The server itself provides the built-in exports.
             let is_built_in = offer.as_ref().is_some_and(|offer| system::is_export(&offer.origin.cluster, &offer.name));
-            let absence = presence::problem(changes.state, export).filter(|_| !is_built_in);
+            let absence = presence::problem(changes, metadata::name(object), export).filter(|_| !is_built_in);
             changes.set_condition(object, PROVIDER_WATCHING, absence.as_ref());
         }
         changes.set_path(object);

@@ -30,7 +30,7 @@ const BYTES_MAX: usize = 4 << 20;
 const MESSAGE_CHARACTERS_MAX: usize = 2_000;
 /// The condition of a binding that has a decision on each claim of its export.
 pub(super) const CLAIMS_DECIDED: &str = "PermissionClaimsDecided";
-/// The condition of a binding whose export a provider has lately watched in this group.
+/// The condition of a binding whose workspace a provider has lately watched.
 pub(super) const PROVIDER_WATCHING: &str = "ProviderWatching";
 /// The conditions that can be false while everything is served.
 const WARNINGS: [&str; 3] = ["PermissionClaimsApplied", CLAIMS_DECIDED, PROVIDER_WATCHING];

@@ -26,7 +26,7 @@ const COUNT_MAX: u64 = (1 << 31) - 1;
 /// Each condition, with the message for the end of its warning.
 const REPEATED: [(&str, &str); 2] = [
     (CLAIMS_DECIDED, "all claims of the export are accepted or rejected"),
-    (PROVIDER_WATCHING, "a provider watches the export in this region"),
+    (PROVIDER_WATCHING, "a provider watches this workspace"),
 ];
 
 /// Adds the Events for the latest transitions of a stored binding, unless they exist.

@@ -287,9 +287,9 @@ impl ExportReconciler {
                 self.unserved.extend(new);
                 self.exports.extend(export);
             }
-            presence::RECORDS if event.kind != EventKind::Modified => {
-                self.exports.extend(presence::export_of(&event.object));
-            }
+            // A renewal changes no status.
+            presence::RECORDS if event.kind == EventKind::Modified => return,
+            presence::RECORDS => self.exports.extend(presence::export_of(&event.object)),
             SHARDS if std::mem::replace(&mut self.regions, endpoints::regions(state)) != self.regions => {
                 for all in [SLICES, CACHE_SLICES, PARTITION_SETS].map(|resource| scope(resource, None)) {
                     state.list(&all, None).for_each(|(key, _)| self.enqueue(key.clone()));

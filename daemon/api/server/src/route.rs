@@ -41,6 +41,7 @@ use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::Context;
+use hanse_api_context::provider_watches::WatchTarget;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
 use hanse_api_export::{bound_schemas, cache, maximum};
@@ -371,7 +372,8 @@ async fn serve_here(
     if let Some(watch_end) = watch_end {
         response = response.map(|body| watch_end.applied_to(body));
         if let Some((provider, name)) = request.export.as_ref().filter(|_| !kind.is_cached()) {
-            response = response.map(|body| body.holding(services.provider_watches.open(format!("{provider}:{name}"))));
+            let target = WatchTarget { export: format!("{provider}:{name}"), consumer: cluster.cloned() };
+            response = response.map(|body| body.holding(services.provider_watches.open(target)));
         }
     }
     response::warn(&mut response, deprecation.as_slice());

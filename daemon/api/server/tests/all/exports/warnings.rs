@@ -81,6 +81,30 @@ async fn a_binding_says_whether_a_provider_watches_and_is_written_only_when_that
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_watch_of_one_consumer_does_not_count_for_another() {
+    let all = offered(&Value::Null).await;
+    let (eu, (_stop, stopped)) = (&all[0], tokio::sync::watch::channel(false));
+    let mut tasks = JoinSet::new();
+    tasks.spawn(Arc::clone(&eu.api).record_providers(stopped));
+    raise(eu);
+    for consumer in [ACME, ""] {
+        eu.post(&format!("{consumer}{BINDINGS}"), &binding_of("boats")).await.expect(201);
+    }
+    let watched = async |consumer: &str| {
+        says(&eu.get(&format!("{consumer}{BINDINGS}/boats")).await.expect(200), "ProviderWatching") == "True"
+    };
+    let every = eu.virtual_workspace("boats").await.0;
+    for (cluster, expected) in [("root", [true, false]), ("*", [true, true])] {
+        let watch = eu.open_as(&format!("GET {}{ALL_BOATS}?watch=1", every.replace('*', cluster)), "alice").await;
+        pass(eu, 10).await;
+        assert_eq!([watched("").await, watched(ACME).await], expected);
+        drop(watch);
+        pass(eu, 300).await;
+        assert_eq!([watched("").await, watched(ACME).await], [false, false]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_claim_is_a_warning_until_it_is_decided() {
     let all = bound(&Value::Null).await;
     let us = &all[1];
