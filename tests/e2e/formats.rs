@@ -40,9 +40,13 @@ fn without_addresses(mut object: Value) -> Value {
             fields.remove("URL");
         }
     }
-    // Every region adds this to the Workspaces that it shows, and older versions did not.
+    // Every region adds this to the Workspaces that it shows, and older versions did not. They called the Shard `root` by its
+    // region's name.
     if let Some(annotations) = object["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
         annotations.remove("internal.tenancy.kcp.io/shard");
+        if let Some(shard) = annotations.get_mut("core.kcp.io/shard").filter(|shard| *shard == "root") {
+            *shard = "eu".into();
+        }
     }
     // The list says them for its items.
     if let Some(fields) = object.as_object_mut() {

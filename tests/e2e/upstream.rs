@@ -170,7 +170,7 @@ fn a_cluster_trusts_the_accounts_of_one_workspace_also_after_its_move() -> Resul
         let trusted = (201, json!("shop:system:serviceaccount:default:default"));
         until("the cluster knows the account", async || Ok(user_of("shop").await? == trusted)).await?;
         ensure!(user_of("rival").await?.0 == 401, "the same account of another workspace gets in");
-        let home = |shop: &Value| shop["metadata"]["annotations"]["core.kcp.io/shard"].clone();
+        let home = |shop: &Value| shop["metadata"]["labels"]["region"].clone();
         let region = if home(&eu.get(&format!("{WORKSPACES}/shop")).await?.ok()?) == "eu" { "us" } else { "eu" };
         eu.post("/clusters/root:shop/move", &json!({"region": region})).await?.ok()?;
         let is_moved = |shop: &Value| home(shop) == region;

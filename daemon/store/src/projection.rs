@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_tree::tree::{Changed, Node};
 use memchr::memmem::Finder;
 
@@ -11,7 +11,7 @@ use crate::event_kind::EventKind;
 use crate::format;
 use crate::key::Key;
 use crate::object::{Draft, Object};
-use crate::state::State;
+use crate::state::{ROOT, State};
 use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render, shard};
 
 impl State {
@@ -19,6 +19,11 @@ impl State {
     /// event.
     pub(crate) fn project(&mut self, mut changed: Changed) {
         changed.nodes.append(&mut changed.paths);
+        // The Shard `root` moves with `root`, which changes the annotations of the Workspaces in both regions.
+        let root = ClusterId::new(ROOT).ok().filter(|root| changed.nodes.contains(root));
+        if root.and_then(|root| self.tree.get(&root)).is_some_and(|node| node.row.epoch > Epoch(1)) {
+            changed.nodes.extend(self.shown.keys().cloned());
+        }
         let before =
             changed.nodes.into_iter().map(|id| (self.shows_deletion(&id) && !self.awaits_terminators(&id), id));
         let before: Vec<(bool, ClusterId)> = before.collect();

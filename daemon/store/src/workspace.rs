@@ -437,7 +437,7 @@ mod tests {
             |name: &str| format!(r#",{{"type":"{name}","status":"True","lastTransitionTime":"1970-01-01T00:00:00Z"}}"#);
         let text = String::from_utf8(draft.bytes.to_vec()).unwrap();
         let older = text.replace(&implied("WorkspaceScheduled"), "").replace(&implied("WorkspaceInitialized"), "");
-        let older = older.replace(r#","internal.tenancy.kcp.io/shard":"v5128t85""#, "");
+        let older = older.replace(r#""root","internal.tenancy.kcp.io/shard":"1pfxsevk""#, r#""eu""#);
         assert!(older.len() + 200 < text.len());
         // The winner of its name was another one then, which is not put right here.
         let with = |text: String| Draft { bytes: text.replace("winner", "earlier").into(), ..draft.clone() };
@@ -458,8 +458,8 @@ mod tests {
             "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace",
             "metadata": {"name": "org", "resourceVersion": "42", "uid": "u", "creationTimestamp": "2026-01-01T00:00:00Z",
                 "labels": {"z": "1", "a": "2", "region": "eu", "tenancy.kcp.io/phase": "Ready"}, "generation": 3,
-                "annotations": {"k": "v", "kcp.io/cluster": "root", "core.kcp.io/shard": "eu",
-                    "internal.tenancy.kcp.io/shard": "v5128t85"}},
+                "annotations": {"k": "v", "kcp.io/cluster": "root", "core.kcp.io/shard": "root",
+                    "internal.tenancy.kcp.io/shard": "1pfxsevk"}},
             "spec": {"type": {"name": "universal", "path": "root"}, "cluster": "abc",
                 "URL": "https://127.0.0.1:6443/clusters/root:org"},
             "status": {"phase": "Ready", "conditions": [

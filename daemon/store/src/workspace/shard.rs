@@ -10,10 +10,11 @@ pub const SHARD_NAME: &str = "core.kcp.io/shard";
 /// Annotation of a Workspace: the hash of that name, which kcp's older clients wait for.
 pub const SHARD_HASH: &str = "internal.tenancy.kcp.io/shard";
 
-/// Sets both. The region of `root` has a second Shard of that name, and a Workspace that selects it shows it.
+/// Sets both. The region of `root` has a second Shard of that name, which is the one that lists show. So its Workspaces
+/// name that one, unless they select the region by its own name.
 pub(super) fn annotate(annotations: &mut Map<String, Value>, spec: &Map<String, Value>, owner: &str, has_root: bool) {
     let selected = spec.get("location").map(|location| &location["selector"]["matchLabels"]["name"]);
-    let name = if has_root && selected.is_some_and(|name| name == ROOT) { ROOT } else { owner };
+    let name = if has_root && selected.is_none_or(|name| name != owner) { ROOT } else { owner };
     annotations.insert(SHARD_NAME.into(), name.into());
     annotations.insert(SHARD_HASH.into(), hash(name).into());
 }

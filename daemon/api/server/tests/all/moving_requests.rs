@@ -370,3 +370,27 @@ async fn a_moving_parent_admits_a_child_and_reserves_its_name() {
     all[2].post(&children, &named("lab")).await.expect(201);
     all[1].post(&children, &named("lab")).await.failure(409);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_shard_that_a_workspace_names_is_listed_also_after_root_has_moved() {
+    let all = three().await;
+    let workspaces = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
+    for (region, name) in all.iter().zip(["in-eu", "in-us"]) {
+        region.post(workspaces, &json!({"metadata": {"name": name}})).await.expect(201);
+    }
+    let expect_shards = async |expected: [&str; 2]| {
+        synchronize(&all);
+        crate::tenants::settle(&all).await;
+        for region in &all {
+            let shards = region.get("/apis/core.kcp.io/v1alpha1/shards").await.expect(200);
+            for (name, shard) in ["in-eu", "in-us"].into_iter().zip(expected) {
+                let workspace = region.get(&format!("{workspaces}/{name}")).await.expect(200);
+                assert_eq!(workspace["metadata"]["annotations"]["core.kcp.io/shard"], shard);
+                assert!(shards["items"].as_array().unwrap().iter().any(|own| own["metadata"]["name"] == shard));
+            }
+        }
+    };
+    expect_shards(["root", "us"]).await;
+    Move::begin(&all[0], &all[1], "/clusters/root").await.finish(&all);
+    expect_shards(["eu", "root"]).await;
+}
