@@ -78,12 +78,19 @@ impl WorkspaceIssuers {
         None
     }
 
-    /// Compiles a WorkspaceAuthenticationConfiguration into an authenticator.
+    /// Compiles a WorkspaceAuthenticationConfiguration into an authenticator. As in kcp, a mapping to an extra key in
+    /// `kcp.io` has no effect.
     ///
     /// # Errors
     /// A message that names the invalid field.
     pub fn compile(&self, cluster: &ClusterId, object: &Value) -> Result<JwtAuthenticator, String> {
-        let entries = serde_json::from_value(object["spec"]["jwt"].clone()).map_err(|error| format!("jwt: {error}"))?;
+        let mut entries = object["spec"]["jwt"].clone();
+        for entry in entries.as_array_mut().into_iter().flatten() {
+            if let Some(Value::Array(extra)) = entry.pointer_mut("/claimMappings/extra") {
+                extra.retain(|mapping| !text(&mapping["key"]).contains("kcp.io"));
+            }
+        }
+        let entries = serde_json::from_value(entries).map_err(|error| format!("jwt: {error}"))?;
         JwtAuthenticator::new(entries, "", &Caller { egress: Arc::clone(&self.egress), cluster: cluster.clone() })
     }
 

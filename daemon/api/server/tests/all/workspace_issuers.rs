@@ -48,8 +48,12 @@ async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
     let configuration = |audiences: Value| {
         let authority = String::from_utf8(STANDARD.decode(&hook.bundle).unwrap()).unwrap();
         let issuer = json!({"url": hook.url, "audiences": audiences, "certificateAuthority": authority});
-        let mappings =
-            json!({"username": {"claim": "sub", "prefix": ""}, "groups": {"expression": "claims.groups"}, "uid": {}});
+        let extra = ["authentication.kcp.io/scopes", "shop.example/tier"]
+            .map(|key| json!({"key": key, "valueExpression": "'cluster:root'"}));
+        let mappings = json!({
+            "username": {"claim": "sub", "prefix": ""}, "groups": {"expression": "claims.groups"}, "uid": {},
+            "extra": extra,
+        });
         json!({"metadata": {"name": "login"}, "spec": {"jwt": [{"issuer": issuer, "claimMappings": mappings}]}})
     };
     assert!(eu.post(&path, &named("login")).await.failure(422).ends_with("spec.jwt: Required value"));
@@ -70,7 +74,10 @@ async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
     }
     let review =
         us.post(&format!("{own}/apis/authentication.k8s.io/v1/tokenreviews"), &json!({"spec": {"token": token}})).await;
-    assert_eq!(review.expect(201)["status"]["user"]["username"], "alice");
+    let user = review.expect(201)["status"]["user"].take();
+    assert_eq!(user["username"], "alice");
+    assert_eq!(user["extra"]["shop.example/tier"], json!(["cluster:root"]));
+    assert_eq!(user["extra"]["authentication.kcp.io/scopes"], json!([format!("cluster:{}", us.id(&own).await)]));
     // She is not the alice of the platform.
     us.by(&token, &format!("POST {own}{WORKSPACES}"), &named("child")).await.expect(201);
     us.by(&token, &format!("POST {own}{WORKSPACES}/child/move"), &json!({"parent": "root:acme"})).await.expect(403);
