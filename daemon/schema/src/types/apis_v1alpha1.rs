@@ -4,7 +4,7 @@ use crate::field::{FieldKind, List, Presence, TypeDescriptor, field};
 use crate::types::api_binding::{BINDING_REFERENCE, BOUND_API_RESOURCE};
 use crate::types::api_export::{API_EXPORT_STATUS, EXPORT_BINDING_REFERENCE, IDENTITY, MAXIMAL_PERMISSION_POLICY};
 use crate::types::kcp::CONDITION;
-use crate::types::meta::OBJECT_META;
+use crate::types::meta::{LABEL_SELECTOR, OBJECT_META};
 
 /// Offers APIs to other workspaces.
 pub static API_EXPORT: TypeDescriptor = TypeDescriptor {
@@ -252,5 +252,26 @@ static API_EXPORT_ENDPOINT: TypeDescriptor = TypeDescriptor {
     go_package: "v1alpha1",
     doc: "the virtual workspace of an export in one region",
     atomic: false,
-    fields: &[field("url", FieldKind::String, Presence::Optional, "its address").required()],
+    fields: &[
+        field(
+            "shards",
+            FieldKind::Object(&ENDPOINT_SELECTOR),
+            Presence::Optional,
+            "never set: a URL serves one region",
+        ),
+        field("url", FieldKind::String, Presence::Optional, "its address").required(),
+    ],
+};
+
+/// kcp's Go clients send it, empty, with every slice that they write back.
+static ENDPOINT_SELECTOR: TypeDescriptor = TypeDescriptor {
+    name: "EndpointSelector",
+    package: "io.kcp.apis.v1alpha1",
+    go_package: "v1alpha1",
+    doc: "the shards that a URL serves",
+    atomic: false,
+    fields: &[
+        field("matchAll", FieldKind::Bool, Presence::Optional, "all shards"),
+        field("selector", FieldKind::Object(&LABEL_SELECTOR), Presence::Optional, "the shards with these labels"),
+    ],
 };

@@ -233,3 +233,15 @@ async fn a_binding_keeps_its_objects_and_says_why_when_its_export_gets_another_i
     assert_eq!(says(&binding, "BindingUpToDate"), "True");
     assert_eq!(binding["status"]["boundResources"][0]["schema"]["identityHash"], identity);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slice_is_written_back_as_kcps_go_clients_send_it() {
+    let all = offered(&Value::Null).await;
+    rest(&all).await;
+    let path = format!("{ACME}{V1}/apiexportendpointslices/boats");
+    let stored = all[0].get(&path).await.expect(200);
+    let mut sent = stored.clone();
+    sent["status"]["endpoints"][0]["shards"] = json!({});
+    let written = all[0].put(&format!("{path}?fieldValidation=Strict"), &sent).await.expect(200);
+    assert_eq!(written["status"], stored["status"]);
+}
