@@ -185,6 +185,10 @@ impl Provider {
             ));
         }
         let Some((found, mut claim, requirement)) = scope.resource(path) else {
+            // As in kcp, the other provider's policy decides before the version is looked up.
+            if let Some(crd) = scope.of_other_export(path) {
+                maximum::check(services, &crd, &self.user, cluster.as_str(), &action).await?;
+            }
             authenticated.warnings.add(scope.unclaimed(path).as_slice());
             return Err(ApiError::NoSuchPath);
         };
@@ -251,6 +255,13 @@ impl Scope<'_> {
             built_in()
         };
         Some((found.filter(|found| !found.kind.is_cached())?, claim, requirement))
+    }
+
+    /// The bound CRD at a path, if the export claims that resource of another export.
+    fn of_other_export(&self, path: &ResourcePath) -> Option<Key> {
+        let resource = (&*path.group, &*path.resource);
+        let start = self.offer.claim_on(resource)?.storage().filter(|storage| storage.ends_with(':'))?;
+        self.claimed(resource, &start).filter(|key| self.slice.is_none() && key.name() != self.offer.id())
     }
 
     /// The resources that come from the request's slice.

@@ -178,3 +178,22 @@ async fn the_maximal_permission_policy_bounds_a_consumer_in_another_region() {
         assert_eq!(response.expect(201)["status"]["allowed"], status == 200);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_policy_of_a_claimed_export_decides_before_a_version_is_looked_up() {
+    let all = offered(&Value::Null).await;
+    let (eu, policy) = (&all[0], json!({"spec": {"maximalPermissionPolicy": {"local": {}}}}));
+    let identity =
+        eu.merge(&format!("{ACME}{EXPORTS}/boats"), &policy).await.expect(200)["status"]["identityHash"].take();
+    let claim = json!({"group": "sea.example.com", "resource": "boats", "identityHash": identity, "verbs": ["*"]});
+    let export = json!({"metadata": {"name": "docks"}, "spec": {"permissionClaims": [claim]}});
+    eu.post(&format!("{ACME}{EXPORTS}"), &export).await.expect(201);
+    rest(&all).await;
+    let every = eu.virtual_workspace("docks").await.0;
+    let list =
+        async |version: &str| eu.get_by("alice", &format!("{every}/apis/sea.example.com/{version}/boats")).await.status;
+    assert_eq!([list("v1").await, list("v9").await], [403, 403]);
+    eu.grant_role(ACME, "apis.kcp.io:binding:alice", &role("most", "list", "sea.example.com", "boats")).await;
+    rest(&all).await;
+    assert_eq!([list("v1").await, list("v9").await], [200, 404]);
+}
