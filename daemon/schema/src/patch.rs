@@ -44,7 +44,15 @@ impl PatchType {
         }
     }
 
-    /// The patch types that a kind accepts, in upstream's order.
+    /// The patch types that a kind accepts: those of [`PatchType::of`], and strategic merge patches for the kinds of
+    /// Kubernetes that a CRD defines. OpenAPI must not offer the latter, or kubectl would compute them from a schema
+    /// without merge keys.
+    #[must_use]
+    pub fn accepted(kind: &Kind) -> &'static [Self] {
+        if strategic::by_name::covers(kind) { &[Self::Json, Self::Merge, Self::Strategic] } else { Self::of(kind) }
+    }
+
+    /// The patch types that OpenAPI offers for a kind, in upstream's order.
     #[must_use]
     pub const fn of(kind: &Kind) -> &'static [Self] {
         if kind.strategic_patch { &[Self::Json, Self::Merge, Self::Strategic] } else { &[Self::Json, Self::Merge] }
@@ -116,6 +124,7 @@ pub fn apply(kind: &Kind, object: &Value, parsed: &Parsed) -> Result<Value, Patc
         PatchType::Merge => merge_patch::apply(object, &parsed.patch),
         PatchType::Strategic => match kind.descriptor() {
             Some(descriptor) => strategic::apply(descriptor, object, &parsed.patch),
+            None if strategic::by_name::covers(kind) => strategic::apply_by_name(&kind.kind, object, &parsed.patch),
             None => Err(PatchError::Malformed(format!("{} has no strategic merge patch", kind.kind))),
         },
     }

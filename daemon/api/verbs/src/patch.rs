@@ -61,7 +61,7 @@ impl Patch {
     /// # Errors
     /// 415 for a type that the kind does not support.
     pub fn type_of(call: &Call<'_>) -> Result<PatchType, ApiError> {
-        let types = PatchType::of(call.kind);
+        let types = PatchType::accepted(call.kind);
         let allowed: Vec<negotiate::PatchType> = types
             .iter()
             .map(|patch_type| match patch_type {

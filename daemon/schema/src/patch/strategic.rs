@@ -3,6 +3,7 @@
 //! The rules and messages are those of apimachinery's `util/strategicpatch` on the server: `$patch: replace | delete | merge`,
 //! `$retainKeys`, `$setElementOrder/<list>`, `$deleteFromPrimitiveList/<list>`.
 
+pub(super) mod by_name;
 mod order;
 
 use serde_json::{Map, Value};
@@ -21,11 +22,20 @@ pub const MERGED_ITEMS_MAX: usize = 5_000;
 /// [`PatchError::Malformed`] if a directive is malformed, [`PatchError::Inapplicable`] if the patch does not fit the
 /// object, and `PatchError::TooLarge` if a list exceeds the item limit.
 pub fn apply(descriptor: &'static TypeDescriptor, object: &Value, patch: &Value) -> Result<Value, PatchError> {
+    apply_to(Shape::Type(descriptor), object, patch)
+}
+
+/// Like [`apply`], for a kind of Kubernetes that a CRD defines.
+pub(super) fn apply_by_name(kind: &str, object: &Value, patch: &Value) -> Result<Value, PatchError> {
+    apply_to(Shape::Named(by_name::Place::of(kind)), object, patch)
+}
+
+fn apply_to(shape: Shape, object: &Value, patch: &Value) -> Result<Value, PatchError> {
     let Value::Object(patch) = patch else {
         return Err(PatchError::Malformed(not_an_object(patch)));
     };
     let mut merged = object.as_object().cloned().unwrap_or_default();
-    merge_map(&mut merged, patch.clone(), Shape::Type(descriptor))?;
+    merge_map(&mut merged, patch.clone(), shape)?;
     Ok(Value::Object(merged))
 }
 
@@ -36,6 +46,8 @@ enum Shape {
     Type(&'static TypeDescriptor),
     /// A map with values of this kind.
     Map(&'static FieldKind),
+    /// A type of Kubernetes without a descriptor.
+    Named(by_name::Place),
     /// Untyped: objects are merged and everything else is replaced, as in a merge patch.
     Unknown,
 }
@@ -62,12 +74,15 @@ impl Shape {
                 ))),
             },
             Self::Map(of) => Ok(Some(of)),
-            Self::Unknown => Ok(None),
+            Self::Named(_) | Self::Unknown => Ok(None),
         }
     }
 
     /// The patch strategy of a list, and the shape of its items.
     fn list(self, name: &str) -> Result<(PatchStrategy, Self), PatchError> {
+        if let Self::Named(place) = self {
+            return Ok((place.strategy(name), Self::Named(place.inside(name))));
+        }
         Ok(match self.field(name)? {
             Some(FieldKind::List(list)) => (list.patch, Self::of(list.of)),
             _ => (PatchStrategy::Replace, Self::Unknown),
@@ -105,7 +120,14 @@ fn merge_map(target: &mut Map<String, Value>, mut patch: Map<String, Value>, sha
 fn merge_field(target: &mut Map<String, Value>, key: String, value: Value, shape: Shape) -> Result<(), PatchError> {
     match (target.get_mut(&key), value) {
         (Some(Value::Object(stored)), Value::Object(patch)) => {
-            let inner = shape.field(&key)?.map_or(Shape::Unknown, Shape::of);
+            let inner = match shape {
+                Shape::Named(place) if place.replaces(&key) => {
+                    *stored = patch;
+                    return Ok(());
+                }
+                Shape::Named(place) => Shape::Named(place.inside(&key)),
+                _ => shape.field(&key)?.map_or(Shape::Unknown, Shape::of),
+            };
             merge_map(stored, patch, inner)
         }
         (Some(Value::Array(stored)), Value::Array(patch)) => {

@@ -68,6 +68,26 @@ async fn a_workspace_defines_the_kinds_of_kubernetes_groups_without_a_dot() {
 }
 
 #[tokio::test]
+async fn a_kind_in_a_group_of_kubernetes_takes_strategic_patches_that_openapi_does_not_offer() {
+    let (region, strategic) = (region(), [("content-type", "application/strategic-merge-patch+json")]);
+    for (group, status, finalizers) in
+        [("batch", 200, json!(["a.test/b", "a.test/a"])), ("example.com", 415, Value::Null)]
+    {
+        let mut crd = crd("v1");
+        (crd["metadata"]["name"], crd["spec"]["group"]) = (json!(format!("crontabs.{group}")), json!(group));
+        region.post(CRDS, &crd).await.expect(201);
+        let (path, mut object) = (format!("/apis/{group}/v1/namespaces/default/crontabs"), crontab("v1", "c"));
+        (object["apiVersion"], object["metadata"]["finalizers"]) = (json!(format!("{group}/v1")), json!(["a.test/a"]));
+        region.post(&path, &object).await.expect(201);
+        let patch = json!({"metadata": {"finalizers": ["a.test/b"]}}).to_string();
+        let patched = region.send(&format!("PATCH {path}/c"), &strategic, patch).await.expect(status);
+        assert_eq!(patched["metadata"]["finalizers"], finalizers);
+        let paths = region.get(&format!("/openapi/v3/apis/{group}/v1")).await.expect(200)["paths"].to_string();
+        assert!(paths.contains("merge-patch+json") && !paths.contains("strategic-merge-patch+json"));
+    }
+}
+
+#[tokio::test]
 async fn a_workspace_defines_kinds_in_the_core_group() {
     let region = region();
     let named = |name: &str, group: &str| {
