@@ -208,7 +208,9 @@ fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     let spec = json!({"group": from["group"], "names": from["names"], "scope": from["scope"], "versions": versions, "conversion": strategy});
     let hash = Sha256::digest(json!([spec, conversion.map(|conversion| &conversion["spec"])]).to_string());
     let prefix: String = hash.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
-    let mut schema = json!({"metadata": {"name": format!("v{prefix}.{}.{}", text(&from["names"]["plural"]), text(&from["group"]))}, "spec": spec});
+    let resource =
+        hanse_schema::crd::name::of(text(&from["group"]), text(&from["names"]["plural"])).unwrap_or_default();
+    let mut schema = json!({"metadata": {"name": format!("v{prefix}.{resource}")}, "spec": spec});
     if let Some(approval) = definition["metadata"]["annotations"].get(APPROVAL) {
         schema["metadata"]["annotations"] = json!({APPROVAL: approval});
     }
@@ -259,13 +261,19 @@ const APPROVAL: &str = "api-approved.kubernetes.io";
 mod tests {
     use serde_json::json;
 
-    use super::{share_identity, with_both_events};
+    use super::{schema_of, share_identity, with_both_events};
 
     #[test]
     fn events_are_claimed_in_both_groups_once() {
         let both = with_both_events(vec![json!({"group": "", "resource": "events"})]);
         assert_eq!(both[1]["group"], "events.k8s.io");
         assert_eq!(with_both_events(both).len(), 2);
+    }
+
+    #[test]
+    fn the_schema_of_a_kind_in_the_core_group_has_kcps_name() {
+        let schema = schema_of(&json!({"spec": {"group": "", "names": {"plural": "services"}}}), None);
+        assert_eq!(schema["metadata"]["name"].as_str().unwrap().split_once('.').unwrap().1, "services.core");
     }
 
     #[test]
