@@ -165,7 +165,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 2;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "D736B8572D6FFB5E019CFD4D2283265D7F7E2D25097E11FDEE85D6D3172E69B9";
+const BUILT_IN_DIGEST: &str = "F051B8A482E72E5780F88C1A17E5179139D514EA8C6AD0B596DB653BC1E27434";
 
 #[cfg(test)]
 mod tests {
