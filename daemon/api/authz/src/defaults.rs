@@ -124,6 +124,7 @@ fn binding(name: &str, role: &str, group: &str) -> RoleBinding {
 
 fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
     let probes = "/healthz /livez /readyz /version /version/";
+    let discovery = "/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version /version/";
     let admin = vec![
         on("create", AUTHORIZATION, "localsubjectaccessreviews"),
         on(&[READ, WRITE].join(" "), RBAC, "roles rolebindings"),
@@ -138,7 +139,7 @@ fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
         ("system:aggregate-to-edit", edit()),
         ("system:aggregate-to-admin", admin),
         ("system:public-info-viewer", vec![paths("get", probes)]),
-        ("system:discovery", vec![paths("get", probes), paths("get", "/api /api/* /apis /apis/* /openapi /openapi/*")]),
+        ("system:discovery", vec![paths("get", discovery)]),
         ("system:monitoring", vec![paths("get", "/metrics /healthz /healthz/* /livez /livez/* /readyz /readyz/*")]),
         (
             "system:basic-user",
