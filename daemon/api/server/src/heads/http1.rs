@@ -26,7 +26,7 @@ impl Http1 {
         }
         let is_first_line = awaited.is_some() && self.head_bytes == self.held.len();
         self.head_bytes += awaited.map_or(0, |_| bytes.len());
-        let end = bytes.iter().position(u8::is_ascii_control).filter(|_| is_first_line);
+        let end = if is_first_line { bytes.iter().position(u8::is_ascii_control) } else { None };
         if self.held.is_empty() && (!is_first_line || end.is_some_and(|end| end < LONG_TARGET_BYTES)) {
             return None;
         }
