@@ -43,10 +43,11 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("hanse-tunnel", &[]),
+    ("hanse-delivery", &[]),
     ("hanse-proxy", &[]),
-    ("hanse-agent", &["hanse-proxy", "hanse-trust", "hanse-tunnel"]),
+    ("hanse-agent", &["hanse-delivery", "hanse-proxy", "hanse-trust", "hanse-tunnel"]),
     ("hanse-usage", &[]),
-    ("hanse", &["hanse-agent", "hanse-backup", "hanse-schema", "hanse-usage"]),
+    ("hanse", &["hanse-agent", "hanse-backup", "hanse-delivery", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
     (
         "hanse-sim",
@@ -98,6 +99,7 @@ const API_GROUND: &[&str] = &[
     "hanse-trust",
     "hanse-proxy",
     "hanse-tunnel",
+    "hanse-delivery",
 ];
 /// The layers of a large crate, from the top: folders, and files that stand beside them. Each uses only those below it.
 const FOLDER_LAYERS: &[(&str, &[&str])] = &[

@@ -1,0 +1,82 @@
+//! The annotation of an APIExport that names its clusters. Every region has a copy, and so has every binding.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The annotation's key. Daemons publish all annotations of its domain.
+pub const PLAN: &str = "extra.apis.kcp.io/hanse-delivery";
+
+/// The provider's side of a delivery. It grants nothing in a cluster: that takes the consent of the cluster's owner.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Plan {
+    /// The clusters, by the names among which a binding chooses.
+    pub clusters: BTreeMap<String, Destination>,
+    /// The resources that consumers write, as `<plural>.<group>`.
+    pub orders: Vec<String>,
+    /// The resources that the operator makes, and that consumers only read.
+    pub products: Vec<String>,
+    /// The API groups whose requests pass through to the cluster.
+    pub actions: Vec<String>,
+    /// The resource whose objects yield a kubeconfig, and appear as mounted workspaces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mounts: Option<String>,
+}
+
+/// One cluster of a [`Plan`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Destination {
+    /// The id of the mounted workspace. It stays through renames, and passes to no other cluster.
+    pub mount: String,
+    /// The regions whose new bindings get this cluster. Empty: those that no other cluster names.
+    pub regions: Vec<String>,
+}
+
+impl Plan {
+    /// Reads the plan of an export or a binding. `None` if there is none, or it is malformed.
+    #[must_use]
+    pub fn of(object: &Value) -> Option<Self> {
+        serde_json::from_str(crate::annotation(object, PLAN)?).ok()
+    }
+
+    /// The cluster for a binding that names none.
+    #[must_use]
+    pub fn default_cluster(&self, region: &str) -> Option<&str> {
+        let named = self.clusters.iter().find(|(_, cluster)| cluster.regions.iter().any(|own| own == region));
+        let any = || self.clusters.iter().find(|(_, cluster)| cluster.regions.is_empty());
+        named.or_else(any).map(|(name, _)| name.as_str())
+    }
+
+    /// The names of the clusters, for a message.
+    #[must_use]
+    pub fn cluster_names(&self) -> String {
+        self.clusters.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The ordered or produced resource with this plural, in any group.
+    #[must_use]
+    pub fn resource_named(&self, plural: &str) -> Option<&str> {
+        let mut all = self.orders.iter().chain(&self.products).map(String::as_str);
+        all.find(|resource| resource.split('.').next() == Some(plural))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_region_gets_the_cluster_that_names_it_or_else_one_that_names_none() {
+        let plan = |clusters: Value| {
+            Plan::of(&json!({"metadata": {"annotations": {PLAN: json!({"clusters": clusters}).to_string()}}})).unwrap()
+        };
+        let both = plan(json!({"any": {}, "prod-us": {"regions": ["us", "ca"]}}));
+        assert_eq!(["us", "eu"].map(|region| both.default_cluster(region)), [Some("prod-us"), Some("any")]);
+        assert_eq!(plan(json!({"prod-us": {"regions": ["us"]}})).default_cluster("eu"), None);
+    }
+}

@@ -1,0 +1,56 @@
+//! The annotations of an APIBinding whose objects are delivered.
+//!
+//! An agent must not conclude a deletion from an absence: a workspace that was restored from a backup lacks namespaces
+//! that nobody deleted. So the binding records the namespaces that were delivered. A restore takes the record back
+//! together with the namespaces. The daemon turns a recorded namespace that is gone into an explicit order.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The name of the binding's cluster in the export's plan. The consumer may set it until the first delivery.
+pub const CLUSTER: &str = "compute.hanse.dev/cluster";
+/// The beginning of the consumer's namespaces in that cluster. Only the agent sets it.
+pub const PREFIX: &str = "compute.hanse.dev/prefix";
+/// The [`Record`]. Only the agent sets it. A binding that is being deleted stays until the agent has emptied it.
+pub const RECORD: &str = "compute.hanse.dev/namespaces";
+/// With the value `true`, the deletion of the binding deletes nothing in the cluster.
+pub const KEEP: &str = "compute.hanse.dev/keep";
+/// The most namespaces that one binding delivers to.
+pub const NAMESPACES_MAX: usize = 1_000;
+
+/// The consumer's namespaces that have one in the cluster, each with the uid of that one. The uid keeps an order that
+/// a restore has brought back from hitting a newer namespace of the same name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    /// The logical cluster that it was written for. It does not count in a restored copy, which has another id.
+    pub consumer: String,
+    /// The namespaces that exist.
+    pub delivered: BTreeMap<String, String>,
+    /// The namespaces that the consumer has deleted, and that the agent has still to delete.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub deleted: BTreeMap<String, String>,
+}
+
+impl Record {
+    /// The record of a binding in the logical cluster `consumer`.
+    #[must_use]
+    pub fn of(binding: &Value, consumer: &str) -> Option<Self> {
+        let record: Self = serde_json::from_str(crate::annotation(binding, RECORD)?).ok()?;
+        (record.consumer == consumer).then_some(record)
+    }
+
+    /// Whether the binding has no namespace in its cluster.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.delivered.is_empty() && self.deleted.is_empty()
+    }
+}
+
+/// Whether everything in the cluster stays when the binding goes.
+#[must_use]
+pub fn keeps(binding: &Value) -> bool {
+    crate::annotation(binding, KEEP) == Some("true")
+}
