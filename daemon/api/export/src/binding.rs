@@ -18,7 +18,7 @@ use super::changes::{CLAIMS_DECIDED, Changes, PROVIDER_WATCHING, Problem, listed
 use super::crd::{SCHEMA_NAME, SCHEMA_UID, STORAGE_VERSIONS, is_behind};
 use super::dependency::Dependency;
 use super::offer::{Offer, Resource};
-use super::{claims, presence, shortage, system};
+use super::{claims, delivery, presence, shortage, system};
 use hanse_api_http::status::qualified;
 use hanse_api_kinds::binding::{Binding, Bindings, COMPLETED, EXPORT_LABEL, UP_TO_DATE, crd_key, crds_scope, hashed};
 use hanse_api_kinds::crds::{CRDS, crd_of, names_unchanged};
@@ -124,7 +124,7 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, bindings: &mut [Value]) 
         let problem = is_late.then(|| ("Applying", "the claimed objects are being labelled".to_owned()));
         changes.set_condition(object, "PermissionClaimsApplied", problem.as_ref());
         // Objects are reachable only through their binding, also for controllers that must remove their finalizers.
-        let is_needed = !metadata::is_deleting(object) || !remaining(changes, binding).is_empty();
+        let is_needed = !metadata::is_deleting(object) || !remaining(changes, binding, object).is_empty();
         if is_needed && !is_held(object) {
             object["metadata"]["finalizers"] = metadata::finalizers(object).chain([FINALIZER]).collect();
         }
@@ -136,9 +136,10 @@ pub(super) fn is_held(binding: &Value) -> bool {
 }
 
 /// Describes the objects that block the deletion of a binding.
-pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding) -> Vec<String> {
+pub(super) fn remaining(changes: &Changes<'_>, binding: &Binding, object: &Value) -> Vec<String> {
     let own = |storage: &String| format!("{} has {} resource instances", shown_name(storage), changes.count(storage));
-    binding.resources.iter().map(own).chain(claims::awaiting_provider(changes, binding)).collect()
+    let here = binding.resources.iter().map(own).chain(claims::awaiting_provider(changes, binding));
+    here.chain(delivery::binding::remaining(changes, object)).collect()
 }
 
 /// Releases the resources that a binding should no longer serve: to a successor with the same schema and identity, or
@@ -154,6 +155,7 @@ fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
         if let Some(successor) = parties.iter().position(takes) {
             let entry = parties[at].bound.remove_entry(&storage);
             parties[successor].bound.extend(entry);
+            delivery::binding::hand_over(parties[at].object);
         } else if changes.count(&storage) == 0 {
             parties[at].bound.remove(&storage);
             changes
@@ -268,6 +270,7 @@ impl<'a> Party<'a> {
             let absence = presence::problem(changes, metadata::name(object), export).filter(|_| !is_built_in);
             changes.set_condition(object, PROVIDER_WATCHING, absence.as_ref());
         }
+        delivery::binding::compute_status(changes, object, offer.as_ref());
         changes.set_path(object);
         set_label(object, EXPORT_LABEL, &hashed(export));
         if let Some((offer, own)) = offer.as_ref().zip(object["metadata"]["annotations"].as_object_mut()) {

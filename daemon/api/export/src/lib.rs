@@ -19,7 +19,8 @@
 //! This crate must not know the verbs or routing: they call it.
 //!
 //! Reading order: `changes` with `dependency`, `offer`, `crd` with `breakage`, `shortage` and `transfer`, `claims`,
-//! `presence`, `binding`, `events`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`, [`cache`].
+//! `presence`, `binding`, `events`, `identity`, `endpoints`, `write`, [`reconciler`] with `work`, [`cache`],
+//! [`delivery`].
 
 mod changes;
 mod dependency;
@@ -39,6 +40,7 @@ pub mod presence;
 mod binding;
 pub mod cache;
 pub mod defaults;
+pub mod delivery;
 mod endpoints;
 mod events;
 mod identity;

@@ -1,5 +1,6 @@
 //! Finalizes a terminating APIBinding, after successors have taken over the resources that they can.
 
+use hanse_delivery::{order, record};
 use hanse_schema::export::{BINDINGS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::object::{Draft, take_over};
@@ -19,7 +20,7 @@ use hanse_api_publication::excerpt::scope;
 /// nothing. Deleting the workspace deletes the objects under either policy.
 pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), ApiError> {
     let binding = Binding::of(&object);
-    let left = remaining(changes, &binding).join(", ");
+    let left = remaining(changes, &binding, &object).join(", ");
     let successor = if left.is_empty() { None } else { unready_successor(changes, &binding) };
     let problem = match (left, &successor) {
         (left, _) if left.is_empty() => None,
@@ -29,7 +30,7 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), A
                 "{left}: the APIBinding {next} takes them over when it has its schema; see its conditions, or delete it"
             ),
         )),
-        (left, None) if binding.deletes || changes.is_ending() => {
+        (left, None) if binding.deletes || changes.is_ending() || binding.resources.is_empty() => {
             Some(("SomeResourcesRemain", format!("Some resources are remaining: {left}")))
         }
         (left, None) => Some((
@@ -45,8 +46,9 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), A
             return Ok(());
         }
     }
-    let deletes = binding.deletes && successor.is_none();
-    binding.resources.iter().filter(|_| deletes).try_for_each(|storage| delete_all(changes, storage))?;
+    let keeps_copies = record::keeps(&object);
+    let deletes = (binding.deletes || keeps_copies && changes.is_ending()) && successor.is_none();
+    binding.resources.iter().filter(|_| deletes).try_for_each(|storage| delete_all(changes, storage, keeps_copies))?;
     changes.put(BINDINGS, object)
 }
 
@@ -97,19 +99,28 @@ pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
     }
 }
 
-fn delete_all(changes: &mut Changes<'_>, storage: &str) -> Result<(), ApiError> {
-    for (key, object) in
-        changes.state.list(&scope(storage, Some(changes.cluster)), None).filter(|(_, object)| !object.deleting())
-    {
+/// With `keeps_copies`, an object loses the finalizer by which an agent would delete its copy in a cluster. That needs
+/// no agent, so it also frees a workspace whose cluster is gone.
+fn delete_all(changes: &mut Changes<'_>, storage: &str, keeps_copies: bool) -> Result<(), ApiError> {
+    let (state, all) = (changes.state, scope(storage, Some(changes.cluster)));
+    for (key, object) in state.list(&all, None).filter(|(_, object)| keeps_copies || !object.deleting()) {
         if changes.is_full() {
             break;
         }
         let mut value = parsed(&object.bytes())?;
+        if keeps_copies && metadata::finalizers(&value).any(|own| own == order::FINALIZER) {
+            let others = metadata::finalizers(&value).filter(|own| *own != order::FINALIZER);
+            value["metadata"]["finalizers"] = others.collect();
+        } else if object.deleting() {
+            continue;
+        }
         if metadata::finalizers(&value).next().is_none() {
             changes.delete(key);
             continue;
         }
-        metadata::begin_deletion(&mut value, &changes.now);
+        if !object.deleting() {
+            metadata::begin_deletion(&mut value, &changes.now);
+        }
         take_over(&mut value);
         changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
     }

@@ -17,7 +17,7 @@ use super::changes::{Changes, canonical};
 use super::endpoints::{PARTITION_SETS, SLICES};
 use super::offer::{Offer, provider};
 use super::shortage::Growth;
-use super::{binding, breakage, cache, claims, crd, endpoints, identity};
+use super::{binding, breakage, cache, claims, crd, delivery, endpoints, identity};
 use hanse_api_authz::decision::Rights;
 use hanse_api_authz::platform::check_declaration;
 use hanse_api_authz::rule::Action;
@@ -57,6 +57,7 @@ pub async fn complete(
     if let Some(claim) = context.claim {
         within(context, claim, object)?;
     }
+    delivery::write::complete(context, (cluster, &bindings), object, old, warnings).await?;
     claims::label(&bindings, &storage, object);
     if [WORKSPACE_TYPES, SLICES, CACHE_SLICES].contains(&&*storage) {
         reference::pin_written(&state, object, old);
@@ -161,6 +162,9 @@ async fn own_kind(
     {
         // Ignore errors: a consumer must be able to withdraw a claim while the provider's region is unreachable.
         drop(crd::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
+    }
+    if storage == BINDINGS {
+        delivery::write::of_binding(context, cluster, object, old)?;
     }
     cache::admission::check(context, cluster, object, old).await?;
     let lock = services.crds.writers.take(cluster).await;

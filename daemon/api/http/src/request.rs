@@ -562,6 +562,7 @@ fn resource(
         [resource] => (*resource, None, None),
         [resource, name] => (*resource, Some(*name), None),
         [resource, name, subresource] => (*resource, Some(*name), Some(*subresource)),
+        [resource, name, action, ..] if may_be_action(group, action) => (*resource, Some(*name), Some(*action)),
         _ => return Err(ApiError::NoSuchPath),
     };
     let watch = watch_prefix || query.flag("watch");
@@ -576,6 +577,20 @@ fn resource(
         subresource: subresource.map(owned),
         verb,
     })
+}
+
+impl ResourcePath {
+    /// Whether the path has the shape of an action that an export passes to its cluster.
+    #[must_use]
+    pub fn may_be_action(&self) -> bool {
+        self.namespace.is_some() && self.subresource.as_ref().is_some_and(|own| may_be_action(&self.group, own))
+    }
+}
+
+/// No kind of a workspace has such a subresource: a custom one has only two, and the built-in ones have other groups.
+fn may_be_action(group: &str, subresource: &str) -> bool {
+    let is_built_in = !group.contains('.') || group.ends_with(".k8s.io") || group.ends_with(".kcp.io");
+    !is_built_in && !matches!(subresource, "status" | "scale")
 }
 
 fn verb_of(method: &http::Method, named: bool, watch: bool, watch_prefix: bool) -> Result<Verb, ApiError> {

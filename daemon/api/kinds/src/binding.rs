@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hanse_base::id::{ClusterId, Revision};
+use hanse_delivery::record;
 use hanse_schema::export::{self, BOUND_CLUSTER, BOUND_CRDS};
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
@@ -44,6 +45,8 @@ pub struct Binding {
     pub is_deleting: bool,
     /// Whether the condition [`COMPLETED`] is true.
     pub is_completed: bool,
+    /// The name of the cluster that gets its objects, if its export names clusters.
+    pub cluster: Option<String>,
 }
 
 /// The bindings of one logical cluster in one state. Each iterator is in the order of their names.
@@ -113,6 +116,8 @@ pub struct Claim {
     pub reach: Option<Arc<Reach>>,
     /// The revision at which the claims of `reach` were read.
     pub read_at: Revision,
+    /// Whether the provider is the agent of a cluster that the export names.
+    pub is_of_agent: bool,
 }
 
 /// The objects that several claims grant access to together.
@@ -161,7 +166,7 @@ impl Binding {
             deletes: metadata::is_deleting(object) && object["spec"]["deletionPolicy"] != "WaitForSuccessor",
             is_deleting: metadata::is_deleting(object),
             is_completed: export::condition(object, COMPLETED)["status"] == "True",
-
+            cluster: metadata::annotation(object, record::CLUSTER).map(str::to_owned),
             export,
         }
     }

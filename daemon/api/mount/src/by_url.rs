@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 
 use crate::egress_checks::EgressChecks;
 use crate::object::{self, API_VERSION, referred, time};
+use crate::ordered::{self, OrderedCluster};
 use crate::reconciler::{NOT_FOUND, condition, row};
 use hanse_api_egress::endpoint::Endpoint;
 use hanse_api_kinds::crds::CrdCache;
@@ -34,6 +35,8 @@ const BUNDLE_BYTES_MAX: usize = 32 << 10;
 pub enum Destination {
     /// The path or id of a workspace of this federation.
     Workspace(String),
+    /// A cluster that the parent has ordered.
+    Ordered(Box<OrderedCluster>),
     /// Any other server.
     Server(Box<Endpoint>),
 }
@@ -72,6 +75,9 @@ pub fn destination(state: &State, cluster: &ClusterId) -> Option<Result<Destinat
         return Some(Err(status["message"].as_str().unwrap_or("its object has not been read yet").to_owned()));
     }
     let url = text(&status["URL"]).trim_end_matches('/');
+    if let Some(ordered) = OrderedCluster::at(url, &parent) {
+        return Some(Ok(Destination::Ordered(Box::new(ordered))));
+    }
     Some(match workspace_at(state, url) {
         Some(name) => Ok(Destination::Workspace(name.to_owned())),
         None => endpoint(status).map(|endpoint| Destination::Server(Box::new(endpoint))),
@@ -176,11 +182,17 @@ fn status(
     let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
     let object = crds.by_kind(state, parent, group, version, kind).and_then(|found| {
         let namespace = if found.kind.namespaced { text(&reference["namespace"]) } else { "" };
-        parsed(&state.get(&Key::new(&found.kind.storage_name(), parent, namespace, name).ok()?)?.bytes()).ok()
+        let storage = found.kind.storage_name();
+        Some((parsed(&state.get(&Key::new(&storage, parent, namespace, name).ok()?)?.bytes()).ok()?, storage))
     });
     let not_ready =
         |phase: &str, why: &str| Some(json!({"phase": phase, "message": format!("{kind:.64} \"{name:.253}\"{why}")}));
-    let Some(object) = object else { return not_ready(NOT_FOUND, " not found") };
+    let Some((object, storage)) = object else { return not_ready(NOT_FOUND, " not found") };
+    match ordered::url(state, crds, parent, &storage, &object) {
+        Some(Ok(url)) => return Some(json!({"URL": url, "phase": "Ready"})),
+        Some(Err(why)) => return not_ready("Connecting", &format!(": {why:.400}")),
+        None => {}
+    }
     let own = &object["status"];
     if own["phase"] != "Ready" {
         return not_ready("Connecting", " is not Ready: see its status");

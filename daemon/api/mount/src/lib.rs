@@ -12,6 +12,7 @@
 //! the tunnel authenticates the user, from publications.
 //!
 //! A mount may also name any object with a URL, which is then reached without an agent ([`by_url`], [`direct`]).
+//! An export whose objects are delivered to a cluster uses the tunnels, too ([`relay`], [`ordered`]).
 //!
 //! This crate holds the tunnels and writes the status of mounts. It must not know routing, authorization or the verbs.
 //! Requests enter through `route` in `hanse_api_server`. `hanse_runner` runs the [`reconciler`] while this daemon
@@ -25,9 +26,11 @@ pub mod concurrency_limit;
 pub mod direct;
 mod egress_checks;
 pub mod object;
+pub mod ordered;
 pub mod presence;
 pub mod reconciler;
 pub mod redirect;
+pub mod relay;
 pub mod tunnel;
 pub mod tunnels;
 pub mod watch;

@@ -7,7 +7,7 @@ use crate::top;
 use hanse_api_context::services::Services;
 use hanse_api_export::breakage;
 use hanse_api_http::federation::{ForwardedRequest, ForwardedResponse};
-use hanse_api_mount::presence;
+use hanse_api_mount::{presence, relay};
 use hanse_api_publication::{message, source};
 use hanse_api_workspace::{adoption, distrust, handover, merge, whereabouts};
 
@@ -32,6 +32,7 @@ pub(super) async fn respond(
         commands::TARGET => Box::pin(commands::respond(services, body)).await,
         top::report::TARGET => Box::pin(top::report::respond(services, body)).await,
         presence::TARGET => presence::respond(&services.tunnels, body),
+        relay::TARGET => Box::pin(relay::respond(&services.tunnels, &*services.federation, from, forwarded)).await,
         breakage::TARGET => Box::pin(breakage::respond(services, from, body)).await,
         handover::needs::TARGET => Box::pin(handover::needs::respond(services, from, body)).await,
         _ => return None,

@@ -1,6 +1,7 @@
 //! Routes a request to the home of its logical cluster: serves it here, or forwards it to another region.
 
 mod access_pages;
+mod action;
 pub mod admin;
 mod agent;
 mod any_schema;
@@ -32,6 +33,7 @@ use hanse_schema::kinds::by_plural;
 use hanse_store::home::Home;
 use hanse_store::state::{ROOT, State};
 
+use crate::route::action::ActionTarget;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::provider::ProviderTarget;
@@ -48,6 +50,7 @@ use hanse_api_export::{bound_schemas, cache, maximum};
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::ClientCredentials;
 use hanse_api_http::federation::locate::ClusterLocation;
+use hanse_api_http::query::Query;
 use hanse_api_http::request::{ADMIN_CLUSTER, AgentVerb, Request, RequestKind, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::response;
@@ -75,12 +78,13 @@ pub(crate) async fn route(
     let RequestKind::Resource(path) = &authenticated.request.kind else {
         return route_non_resource(services, admission, authenticated, &permit).await;
     };
+    if let RouteTarget::Here(located) = permit.target()
+        && let Some(target) = ActionTarget::of(services, &located.cluster, &authenticated.request)
+    {
+        return Box::pin(target.respond(services, authenticated, &located.cluster)).await;
+    }
     if shard::is_shards(path) && path.name.is_none() && path.verb.reads() {
-        let is_at_admin = matches!(permit.target(), RouteTarget::Here(at) if at.cluster.as_str() == ADMIN_CLUSTER);
-        let query = &mut authenticated.request.query;
-        if let Some(once) = shard::once(&services.federation.local().read_local(), query, is_at_admin) {
-            query.require_label(&once);
-        }
+        list_shards_once(services, &permit, &mut authenticated.request.query);
     }
     let of_region;
     let cluster = match permit.target() {
@@ -133,6 +137,13 @@ pub(crate) async fn route(
         return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
     }
     serve_here(services, admission, &mut authenticated, &target).await
+}
+
+fn list_shards_once(services: &Services, permit: &Permit, query: &mut Query) {
+    let is_at_admin = matches!(permit.target(), RouteTarget::Here(at) if at.cluster.as_str() == ADMIN_CLUSTER);
+    if let Some(once) = shard::once(&services.federation.local().read_local(), query, is_at_admin) {
+        query.require_label(&once);
+    }
 }
 
 /// Whether the request reads all logical clusters of this group, outside any virtual workspace and identity.

@@ -167,7 +167,8 @@ pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result
     let mut objects = vec![(key, stored_object::draft(&logical_cluster(new, random)?)?)];
     let beginning = NamespaceTemplate { cluster: new.id, root_ca: new.root_ca, now: new.now };
     if let Some((user, (parent, workspace))) = new.user.zip(new.owner) {
-        let named = mount::referred(workspace).and(metadata::annotation(workspace, mount::OWNER_ANNOTATION));
+        let is_mount = workspace["spec"]["mount"].is_object();
+        let named = metadata::annotation(workspace, mount::OWNER_ANNOTATION).filter(|_| is_mount);
         let administrator = quoted(&named.map_or_else(|| global_name(user, parent.as_str()), str::to_owned));
         let subject = format!(r#"{{"kind":"User","apiGroup":"{RBAC}","name":{administrator}}}"#);
         let role = format!(r#"{{"apiGroup":"{RBAC}","kind":"ClusterRole","name":"cluster-admin"}}"#);

@@ -8,7 +8,7 @@ use http::{HeaderMap, StatusCode};
 use crate::body::Response;
 use crate::federation::ForwardedResponse;
 use crate::headers::{AUDIT_ID, DEEP_REVIEW, IMPERSONATE, ROW_VERSION, VIA};
-use crate::request::Request;
+use crate::request::{Request, RequestKind};
 
 /// The headers that are forwarded with a request.
 const FORWARDED_HEADERS: [HeaderName; 6] = [
@@ -32,6 +32,17 @@ pub fn forwarded_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     FORWARDED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
 }
 
+/// The further headers to forward for an action, which may ask for an upgrade.
+pub fn upgrade_headers(headers: &HeaderMap, request: &Request) -> impl Iterator<Item = (String, String)> {
+    headers.iter().filter(|(name, _)| is_of_upgrade(name, request)).map(sent)
+}
+
+fn is_of_upgrade(name: &HeaderName, request: &Request) -> bool {
+    let name = name.as_str();
+    (["connection", "upgrade", "x-stream-protocol-version"].contains(&name) || name.starts_with("sec-websocket-"))
+        && matches!(&request.kind, RequestKind::Resource(path) if path.may_be_action())
+}
+
 /// The impersonation headers. The home decides whether the sender may impersonate.
 pub fn impersonation(headers: &HeaderMap) -> impl Iterator<Item = (String, String)> {
     let named = headers.iter().filter(|(name, _)| name.as_str().starts_with(IMPERSONATE));
@@ -51,8 +62,12 @@ fn sent((name, value): (&HeaderName, &HeaderValue)) -> (String, String) {
 /// receives all headers and filters them itself.
 pub fn received_headers(forwarded: &[(String, String)], request: Option<&Request>) -> HeaderMap {
     let takes_all = request.is_some_and(Request::is_tunneled);
-    let is_known =
-        |name: &HeaderName| FORWARDED_HEADERS.contains(name) || *name == VIA || name.as_str().starts_with(IMPERSONATE);
+    let is_known = |name: &HeaderName| {
+        FORWARDED_HEADERS.contains(name)
+            || *name == VIA
+            || name.as_str().starts_with(IMPERSONATE)
+            || request.is_some_and(|request| is_of_upgrade(name, request))
+    };
     let header = |(name, value): &(String, String)| {
         let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(|name| takes_all || is_known(name))?;
         Some((name, HeaderValue::from_str(value).ok()?))

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::{ClusterId, GroupId};
+use hanse_delivery::plan::{PLAN, Plan};
+use hanse_delivery::record;
 use hanse_schema::export::{BINDINGS, resource_of};
 use hanse_schema::value::items;
 use hanse_schema::workspace_mark;
@@ -154,10 +156,13 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
             let endpoints: Vec<String> = urls.iter().map(endpoint).collect();
             let regions: BTreeMap<_, _> = regions.iter().map(|(region, url)| (region, endpoint(url))).collect();
             let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
-            let entry = json!({
+            let mut entry = json!({
                 "path": path, "cluster": id, "name": name, "region": group, "resources": resources, "claims": claims,
                 "endpoints": endpoints, "regions": regions, "binds": binds, "serves": serves,
             });
+            if let Some(plan) = Plan::of(export) {
+                entry["delivery"] = json!(plan);
+            }
             found.insert((path, name.to_owned()), entry);
         }
     }
@@ -184,7 +189,9 @@ pub(super) async fn my_bindings(
         let binding = parsed(&object.bytes())?;
         if items(&binding["status"]["boundResources"]).iter().any(may_list) {
             let own = &binding["metadata"];
-            let annotations = json!({"kcp.io/path": own["annotations"]["kcp.io/path"]});
+            let shown = ["kcp.io/path", PLAN, record::CLUSTER, record::PREFIX].into_iter();
+            let annotations: Value =
+                shown.filter_map(|key| Some((key, own["annotations"].get(key)?.clone()))).collect();
             let metadata =
                 json!({"name": key.name(), "annotations": annotations, "deletionTimestamp": own["deletionTimestamp"]});
             found.push(json!({"metadata": metadata, "spec": binding["spec"], "status": binding["status"]}));

@@ -8,6 +8,7 @@ use hanse_schema::cause::quote;
 use hanse_schema::export;
 use hanse_store::state::State;
 
+use crate::route::action::ActionTarget;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Provider, ProviderTarget};
@@ -171,7 +172,12 @@ async fn in_cluster(
     }
     let action =
         if request.is_for_schemas { Action::new("get", export::GROUP, "apibindings", "") } else { Action::of(request) };
-    match services.policies.decide(cluster, user, |rights| rights.expect(&action)).await {
+    let target = ActionTarget::of(services, cluster, request);
+    let expect = |rights: &Rights<'_>| match &target {
+        Some(target) if rights.expect(&target.as_update(&action)).is_ok() => Ok(()),
+        _ => rights.expect(&action),
+    };
+    match services.policies.decide(cluster, user, expect).await {
         Err(_) if Box::pin(orphan::is_by_owner(services, cluster, request, user)).await => Ok(()),
         decided => decided,
     }

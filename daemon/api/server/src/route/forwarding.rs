@@ -11,7 +11,7 @@ use crate::route::authenticated_request::AuthenticatedRequest;
 use hanse_api_context::metrics::ForwardOutcome;
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_http::body::{Body, BodyError, Response};
-use hanse_api_http::federation::envelope::{forwarded_headers, forwarded_response, target};
+use hanse_api_http::federation::envelope::{forwarded_headers, forwarded_response, target, upgrade_headers};
 use hanse_api_http::federation::locate::ClusterLocation;
 use hanse_api_http::federation::{ForwardError, ForwardedRequest, ForwardedResponse, Purpose, moving};
 use hanse_api_http::status::ApiError;
@@ -53,7 +53,7 @@ async fn forwarded_request(
     Ok(ForwardedRequest {
         method: method.as_str().to_owned(),
         target: target(cluster, &request.rest, &request),
-        headers: forwarded_headers(&headers),
+        headers: forwarded_headers(&headers).into_iter().chain(upgrade_headers(&headers, &request)).collect(),
         body: body.read().await?,
         credentials,
         purpose: Purpose::Plain,

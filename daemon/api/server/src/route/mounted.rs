@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
 use hanse_base::id::ClusterId;
+use hanse_delivery::errand::{self, ERRAND, Errand};
 use hanse_store::home::Home;
 use hanse_tunnel::headers::{CLUSTER, ROLE, ROLES, USER, passing, stays_below};
 use hanse_tunnel::request_target::RequestTarget;
@@ -35,6 +36,7 @@ use hanse_api_http::status::ApiError;
 use hanse_api_mount::by_url::{self, Destination};
 use hanse_api_mount::direct::{self, DirectError};
 use hanse_api_mount::object::{Mount, is_mounted};
+use hanse_api_mount::ordered::OrderedCluster;
 use hanse_api_mount::presence::Presence;
 use hanse_api_mount::redirect;
 use hanse_api_mount::tunnel::SendError;
@@ -47,7 +49,8 @@ const MOUNTS_FOLLOWED_MAX: usize = 4;
 
 /// The way into a mounted cluster.
 enum Way {
-    Agent(Box<Mount>),
+    /// Through the agent of this mount: into its own cluster, or on into one that was ordered there.
+    Agent(Box<Mount>, Option<Box<OrderedCluster>>),
     Url(Box<Endpoint>),
 }
 
@@ -96,7 +99,8 @@ fn followed(home: &dyn Home, request: &Request) -> Option<String> {
 fn way(home: &dyn Home, cluster: &ClusterId) -> Result<Way, String> {
     let state = home.read_local();
     match by_url::destination(&state, cluster).transpose()? {
-        None => Mount::of(&state, cluster).map(|mount| Way::Agent(Box::new(mount))),
+        None => Mount::of(&state, cluster).map(|mount| Way::Agent(Box::new(mount), None)),
+        Some(Destination::Ordered(ordered)) => Ok(Way::Agent(Box::new(ordered.host(&state)?), Some(ordered))),
         Some(Destination::Server(endpoint)) => Ok(Way::Url(endpoint)),
         Some(Destination::Workspace(_)) => {
             Err(format!("its URL leads in a circle, or through more than {MOUNTS_FOLLOWED_MAX} mounts"))
@@ -165,7 +169,7 @@ pub(super) async fn respond(
     let entering = MountRequest { services, authenticated, cluster, path, target, body, is_watch };
     let response = match &way {
         Way::Url(endpoint) => Box::pin(entering.at_url(endpoint)).await?,
-        Way::Agent(mount) => match entering.here(mount).await? {
+        Way::Agent(mount, ordered) => match entering.here(mount, ordered.as_deref()).await? {
             Some(response) => response,
             None if entering.authenticated.forwarded => return Ok(not_here()),
             None => entering.elsewhere(mount).await?,
@@ -203,7 +207,7 @@ impl MountRequest<'_> {
     }
 
     /// Sends the request through a local tunnel. Returns `None` if none accepts it.
-    async fn here(&self, mount: &Mount) -> Result<Option<Response>, ApiError> {
+    async fn here(&self, mount: &Mount, ordered: Option<&OrderedCluster>) -> Result<Option<Response>, ApiError> {
         // The second attempt is for an agent process that has replaced the first.
         for _ in 0..2 {
             let Some(tunnel) = self.services.tunnels.best(&mount.agent.id, &mount.name) else { break };
@@ -214,7 +218,7 @@ impl MountRequest<'_> {
                     std::future::pending::<()>().await;
                 }
             };
-            match tunnel.send(self.for_agent(mount).await?, given_up).await {
+            match tunnel.send(self.for_agent(mount, ordered).await?, given_up).await {
                 Ok(response) if self.is_watch => {
                     return self.located(response.map(|body| body.until(tunnel.lost()))).map(Some);
                 }
@@ -254,11 +258,24 @@ impl MountRequest<'_> {
     }
 
     /// Builds the agent's request, with headers for the user and role.
-    async fn for_agent(&self, mount: &Mount) -> Result<http::Request<Full<Bytes>>, ApiError> {
+    async fn for_agent(
+        &self,
+        mount: &Mount,
+        ordered: Option<&OrderedCluster>,
+    ) -> Result<http::Request<Full<Bytes>>, ApiError> {
         let (role, mut request) = (self.role().await?, self.request()?);
         let cluster = HeaderValue::from_str(&mount.name).map_err(|error| ApiError::BadRequest(error.to_string()))?;
-        request.headers_mut().extend([(CLUSTER, cluster), (USER, self.user_name()?)]);
-        request.headers_mut().extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
+        let (user, headers) = (self.user_name()?, request.headers_mut());
+        headers.insert(CLUSTER, cluster);
+        let Some(OrderedCluster { export, consumer, namespace, name, .. }) = ordered else {
+            headers.insert(USER, user);
+            headers.extend(role.map(|role| (ROLE, HeaderValue::from_static(role))));
+            return Ok(request);
+        };
+        let (user, role) = (shown_name(&self.authenticated.user, self.cluster), role.map(str::to_owned));
+        let purpose = errand::Purpose::Enter { namespace: namespace.clone(), name: name.clone(), user, role };
+        let errand = Errand { export: export.clone(), consumer: consumer.to_string(), purpose };
+        headers.insert(ERRAND, errand.header().ok_or_else(|| away(&self.path, "its URL is malformed"))?);
         Ok(request)
     }
 

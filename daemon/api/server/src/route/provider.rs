@@ -22,6 +22,7 @@ use hanse_api_authz::decision::{DENIED, Rights};
 use hanse_api_authz::impersonation;
 use hanse_api_authz::rule::Action;
 use hanse_api_context::services::Services;
+use hanse_api_export::delivery::agent::AgentAccess;
 use hanse_api_export::offer::{Offer, Resource};
 use hanse_api_export::{cache, claims, crd, maximum};
 use hanse_api_http::federation::locate::ClusterLocation;
@@ -44,7 +45,7 @@ pub(crate) enum ProviderTarget {
     Resource(ServedKind, Box<Claim>),
 }
 
-/// A user who has the request's verb on `apiexports/content`.
+/// A user who has the request's verb on `apiexports/content`, or the agent of a cluster that the export names.
 pub(super) struct Provider {
     export: ExportName,
     /// In the virtual workspace of a cached resource: its endpoint slice. No other resource is served there.
@@ -52,6 +53,7 @@ pub(super) struct Provider {
     user: Arc<User>,
     /// Whether the user's PUT or server-side apply may create objects.
     creates: bool,
+    agent: Option<AgentAccess>,
 }
 
 impl Provider {
@@ -76,6 +78,11 @@ impl Provider {
             }
         };
         let export = (cluster.clone(), name.clone());
+        let (state, credentials) = (services.federation.local().read_local(), &authenticated.credentials);
+        let agent = AgentAccess::of(services, &state, (cluster, name), sender, credentials);
+        if agent.is_some() && desired.is_none() && slice.is_none() {
+            return Ok(Self { export, slice, user: Arc::clone(sender), creates: true, agent });
+        }
         let content = |verb| Action { subresource: "content", ..Action::new(verb, GROUP, "apiexports", name) };
         let decide = |rights: &Rights<'_>| {
             let user = desired.map_or_else(
@@ -90,6 +97,7 @@ impl Provider {
                     slice: slice.clone(),
                     user,
                     creates,
+                    agent: None,
                 }),
                 false => Err(asked.refused(
                     &user.name,
@@ -170,7 +178,11 @@ impl Provider {
         if consumer.is_some() && bindings.is_empty() {
             return Err(refused("the workspace does not bind the export"));
         }
-        let scope = Scope { services, state: &state, offer: &offer, consumer, bindings, slice: self.slice.as_deref() };
+        let (slice, agent) = (self.slice.as_deref(), self.agent.as_ref());
+        if agent.is_some_and(|agent| consumer.is_some() && !bindings.iter().any(|binding| agent.serves(binding))) {
+            return Err(refused("the workspace has chosen another cluster"));
+        }
+        let scope = Scope { services, state: &state, offer: &offer, consumer, bindings, slice, agent };
         let path = match &authenticated.request.kind {
             RequestKind::Resource(path) => path,
             RequestKind::Discovery(_) | RequestKind::OpenApi(_) => {
@@ -201,6 +213,7 @@ impl Provider {
         if !self.creates {
             claim.verbs = vec![action.verb.to_owned()];
         }
+        claim.is_of_agent = agent.is_some();
         requirement.iter().for_each(|requirement| authenticated.request.query.require_label(requirement));
         Ok(ProviderTarget::Resource(found, Box::new(claim)))
     }
@@ -216,6 +229,7 @@ struct Scope<'a> {
     bindings: Vec<&'a Binding>,
     /// As [`Provider::slice`].
     slice: Option<&'a str>,
+    agent: Option<&'a AgentAccess>,
 }
 
 impl Scope<'_> {
@@ -229,6 +243,10 @@ impl Scope<'_> {
         if resource == (GROUP, "apibindings") {
             let (claim, requirement) = self.on_bindings(path)?;
             return Some((built_in()?, claim, requirement));
+        }
+        if let Some(claim) = self.agent.filter(|_| qualified(resource.0, resource.1) == WORKSPACES) {
+            let claim = claim.on_workspaces().filter(|_| self.consumer.is_some())?;
+            return Some((built_in()?, self.on_workspaces(path, claim), None));
         }
         if resource == ("authorization.k8s.io", "selfsubjectaccessreviews") {
             return Some((built_in()?, Claim { export: id, ..with(&["create"]) }, None));
@@ -302,12 +320,15 @@ impl Scope<'_> {
     }
 
     /// A provider may read the bindings of its own export without a claim. A claim adds other bindings, and write
-    /// access.
+    /// access. An agent may patch them; the write path keeps only its own annotations of the patch.
     fn on_bindings(&self, path: &ResourcePath) -> Option<(Claim, Option<String>)> {
         let reading = |selector: &str| {
             Some(Claim { selector: Selector::parse(selector).ok()?, ..with(&["get", "list", "watch"]) })
         };
         let own = format!("{EXPORT_LABEL}={}", hashed(&self.offer.id()));
+        if self.agent.is_some() && path.verb == Verb::Patch {
+            return Some((Claim { verbs: vec!["patch".to_owned()], ..reading(&own)? }, None));
+        }
         let claimed = match self.claim(path).filter(|(_, claim, _)| claim.allows(path.verb.as_str())) {
             None => return Some((reading(&own)?, Some(own))),
             Some((_, claim, requirement)) if !path.verb.reads() => return Some((claim, requirement)),

@@ -1,0 +1,127 @@
+//! The annotations of a binding whose objects are delivered: its cluster, and the record of its namespaces.
+
+use hanse_base::id::ClusterId;
+use hanse_delivery::plan::Plan;
+use hanse_delivery::record::{self, CLUSTER, KEEP, PREFIX, RECORD, Record};
+use hanse_schema::cause::Cause;
+use hanse_schema::export::{BINDINGS, GROUP};
+use hanse_schema::metadata;
+use hanse_store::key::Key;
+use hanse_store::state::State;
+use serde_json::{Value, json};
+
+use crate::changes::Changes;
+use crate::offer::Offer;
+use hanse_api_http::status::ApiError;
+use hanse_api_kinds::stored_object::set_annotation;
+
+/// The condition of a binding whose export names clusters.
+const CLUSTER_CHOSEN: &str = "ClusterChosen";
+const NAMESPACES: &str = "namespaces";
+
+/// Chooses the cluster of a binding that names none, and orders the deletion of the namespaces that are gone.
+pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
+    if let Some(plan) = offer.and_then(|offer| Plan::of(&offer.object)) {
+        if metadata::annotation(binding, CLUSTER).is_none()
+            && let Some(cluster) = plan.default_cluster(changes.state.group().as_str())
+        {
+            set_annotation(binding, CLUSTER, cluster);
+        }
+        let chosen = metadata::annotation(binding, CLUSTER);
+        let is_known = chosen.is_some_and(|name| plan.clusters.contains_key(name));
+        let problem = (!is_known).then(|| ("NoCluster", without_cluster(&plan, chosen)));
+        changes.set_condition(binding, CLUSTER_CHOSEN, problem.as_ref());
+    }
+    let Some(mut record) = Record::of(binding, changes.cluster.as_str()) else {
+        // A restored copy must not show the prefix of its original.
+        return [PREFIX, RECORD].into_iter().for_each(|key| copy_annotation(binding, &Value::Null, key));
+    };
+    let name = metadata::name(binding).to_owned();
+    for (namespace, uid) in std::mem::take(&mut record.delivered) {
+        changes.depends_on((BINDINGS, &name), (NAMESPACES, "", &namespace));
+        match exists(changes.state, changes.cluster, &namespace) {
+            true => record.delivered.insert(namespace, uid),
+            false => record.deleted.insert(namespace, uid),
+        };
+    }
+    set_annotation(binding, RECORD, &json!(record).to_string());
+}
+
+/// Says why a binding has no cluster, and what to do.
+pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
+    match chosen {
+        Some(name) => format!("the export no longer offers the cluster {name:.63}: tell its owner"),
+        None if plan.clusters.is_empty() => "the export offers no cluster: tell its owner".to_owned(),
+        None => format!(
+            "no cluster serves this region: choose with `hanse api bind --cluster` among {}",
+            plan.cluster_names()
+        ),
+    }
+}
+
+/// What a binding that is being deleted waits for in its cluster.
+pub(crate) fn remaining(changes: &Changes<'_>, binding: &Value) -> Option<String> {
+    Record::of(binding, changes.cluster.as_str()).filter(|record| !record.is_empty() && !record::keeps(binding))?;
+    let cluster = metadata::annotation(binding, CLUSTER).unwrap_or_default();
+    Some(format!("the namespaces in cluster {cluster:.63}, which `hanse api unbind --keep` would leave there"))
+}
+
+/// Keeps the namespaces of a binding that is being deleted, because a successor has taken its objects.
+pub(crate) fn hand_over(binding: &mut Value) {
+    if metadata::is_deleting(binding) && metadata::annotation(binding, RECORD).is_some() {
+        set_annotation(binding, KEEP, "true");
+    }
+}
+
+/// Lets the agent change its own annotations, and nothing else. It cannot add a namespace that is absent, which would
+/// at once count as deleted: the agent may have read it before a restore.
+pub(super) fn written_by_agent(state: &State, cluster: &ClusterId, binding: &mut Value, old: &Value) {
+    let written = std::mem::replace(binding, old.clone());
+    let Some(mut record) = Record::of(&written, cluster.as_str()) else { return };
+    let before = Record::of(old, cluster.as_str()).unwrap_or_default();
+    record
+        .delivered
+        .retain(|namespace, _| before.delivered.contains_key(namespace) || exists(state, cluster, namespace));
+    copy_annotation(binding, &written, PREFIX);
+    set_annotation(binding, RECORD, &json!(record).to_string());
+}
+
+fn exists(state: &State, cluster: &ClusterId, namespace: &str) -> bool {
+    Key::new(NAMESPACES, cluster, "", namespace).is_ok_and(|key| state.get(&key).is_some())
+}
+
+/// Keeps the agent's annotations and the cluster, which manifests do not have.
+///
+/// # Errors
+/// 422: the binding names an unknown cluster, or another one than it has delivered to.
+pub(super) fn written_by_user(
+    cluster: &ClusterId,
+    binding: &mut Value,
+    old: &Value,
+    plan: Option<&Plan>,
+) -> Result<(), ApiError> {
+    [PREFIX, RECORD].into_iter().for_each(|key| copy_annotation(binding, old, key));
+    if metadata::annotation(binding, CLUSTER).is_none() {
+        copy_annotation(binding, old, CLUSTER);
+    }
+    let [chosen, before] = [&*binding, old].map(|object| metadata::annotation(object, CLUSTER).unwrap_or_default());
+    let why = match plan {
+        _ if chosen == before => return Ok(()),
+        _ if Record::of(old, cluster.as_str()).is_some_and(|record| !record.is_empty()) => {
+            format!("its objects run in {before}, and cannot move: unbind, and bind again")
+        }
+        Some(plan) if !plan.clusters.contains_key(chosen) => format!("the export offers {}", plan.cluster_names()),
+        _ => return Ok(()),
+    };
+    let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), chosen, why);
+    Err(ApiError::invalid(GROUP, "APIBinding", metadata::name(binding), vec![cause]))
+}
+
+/// Gives an object the annotation that another has, or lacks.
+pub(super) fn copy_annotation(object: &mut Value, from: &Value, key: &str) {
+    if let Some(value) = metadata::annotation(from, key) {
+        set_annotation(object, key, value);
+    } else if let Some(annotations) = object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        annotations.shift_remove(key);
+    }
+}

@@ -1,0 +1,86 @@
+//! Lets the cluster judge an order within the user's request.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hanse_base::id::ClusterId;
+use hanse_delivery::errand::{Purpose, Verdict};
+use hanse_delivery::order::{Condition, DELIVERED, put_condition};
+use hanse_schema::metadata;
+use hanse_schema::value::text;
+use http_body_util::{BodyExt, Limited};
+use serde_json::Value;
+
+use super::Delivery;
+use hanse_api_context::Context;
+use hanse_api_context::services::Services;
+use hanse_api_http::status::{ApiError, Cause, qualified};
+use hanse_api_mount::relay;
+
+/// A slower verdict comes later, as a condition.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const VERDICT_BYTES_MAX: usize = 1 << 20;
+
+/// Adds the cluster's warnings. An order that cannot be judged is stored, with a warning and a condition.
+///
+/// # Errors
+/// 422 with the cluster's refusal; 429 for a user with too many open requests.
+pub(super) async fn judge(
+    context: &Context<'_>,
+    consumer: &ClusterId,
+    delivery: &Delivery,
+    order: &mut Value,
+    warnings: &mut Vec<String>,
+) -> Result<(), ApiError> {
+    let _permit = context.services.concurrency.take(consumer, &context.user.name)?;
+    let resource = qualified(&context.kind.group, &context.kind.plural);
+    let purpose = Purpose::DryRun { resource };
+    let verdict = match ask(context.services, consumer, delivery, purpose, order).await {
+        Ok(verdict) => verdict,
+        Err(why) => {
+            warnings.push(format!("stored, but not checked or delivered yet: {why}"));
+            let item = Condition::unmet("ClusterAway", &why).item(DELIVERED, order, &context.now_text());
+            put_condition(&mut order["status"], item);
+            return Ok(());
+        }
+    };
+    context.warnings.add(&verdict.warnings);
+    warnings.extend(verdict.warnings);
+    let Some(refusal) = verdict.refusal else { return Ok(()) };
+    // kubectl prints each cause after its field.
+    let field =
+        |cause: &'_ Value| cause["field"].as_str().filter(|field| !field.is_empty()).unwrap_or("spec").to_owned();
+    let cause = |cause: &Value| Cause::new(text(&cause["reason"]), text(&cause["message"]), &field(cause));
+    let mut causes: Vec<Cause> = verdict.causes.iter().map(cause).collect();
+    if causes.is_empty() {
+        causes.push(Cause::new("FieldValueForbidden", refusal, "spec"));
+    }
+    Err(ApiError::invalid(&context.kind.group, &context.kind.kind, metadata::name(order), causes))
+}
+
+/// The verdict, or why there is none.
+async fn ask(
+    services: &Services,
+    consumer: &ClusterId,
+    delivery: &Delivery,
+    purpose: Purpose,
+    order: &Value,
+) -> Result<Verdict, String> {
+    let ((cluster, mount), errand) = (delivery.destination()?, delivery.errand(consumer, purpose));
+    let away = || format!("cluster {cluster} is out of reach");
+    let exchange = async {
+        let request = http::Request::post("/").body(Bytes::from(order.to_string())).ok()?;
+        let response = relay::send(&services.tunnels, &*services.federation, &mount, &errand, request).await.ok()?;
+        let is_verdict = response.status().is_success();
+        let body = Limited::new(response.into_body(), VERDICT_BYTES_MAX).collect().await.ok()?.to_bytes();
+        if is_verdict {
+            return serde_json::from_slice(&body).ok().map(Ok);
+        }
+        let status: Value = serde_json::from_slice(&body).ok()?;
+        Some(Err(status["message"].as_str()?.to_owned()))
+    };
+    match tokio::time::timeout(TIMEOUT, exchange).await {
+        Ok(verdict) => verdict.unwrap_or_else(|| Err(away())),
+        Err(_) => Err(format!("cluster {cluster} has not answered within {TIMEOUT:?}")),
+    }
+}
