@@ -13,6 +13,7 @@ use kube_client::Client;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::delivery::Syncers;
 use crate::error::{AgentError, explained};
 use crate::impersonation;
 use crate::names::{self, Names};
@@ -31,10 +32,15 @@ const BINDINGS: &str = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 /// Clusters by workspace name.
 pub(crate) type Clusters = BTreeMap<String, Cluster>;
 
+/// The client while a server responds, otherwise the error. `None` before the first probe.
+pub(crate) type State = Option<Result<Client, String>>;
+
 pub(crate) struct Cluster {
     pub(crate) session: Arc<Session>,
-    /// The client while the cluster responds, otherwise the error. `None` before the first probe.
-    pub(crate) state: watch::Sender<Option<Result<Client, String>>>,
+    pub(crate) state: watch::Sender<State>,
+    /// The roles whose groups the agent binds there.
+    roles: &'static [&'static str],
+    pub(crate) syncers: Syncers,
 }
 
 /// The sessions of the wanted contexts, by the names of these. There is at least one.
@@ -64,13 +70,29 @@ impl Contexts {
         let cluster = |(name, context): (String, String)| {
             let session = Arc::clone(self.0.get(&context)?);
             let name = if session.context().is_some() { name } else { agent.to_owned() };
-            Some((name, Cluster { session, state: watch::Sender::new(None) }))
+            Some((name, Cluster::new(session, &ROLES[..3])))
         };
         names::assign(&self.0.keys().map(String::as_str).collect(), earlier).into_iter().filter_map(cluster).collect()
     }
 }
 
 impl Cluster {
+    fn new(session: Arc<Session>, roles: &'static [&'static str]) -> Self {
+        Self { session, state: watch::Sender::new(None), roles, syncers: Syncers::default() }
+    }
+
+    /// A cluster that a consumer has ordered. The consumer owns it, so `cluster-admin` is bound, too.
+    pub(crate) fn ordered(kubeconfig: Value, context: &str) -> Self {
+        Self::new(Session::new(Arc::new(Source::inline(kubeconfig)), context.to_owned()), &ROLES)
+    }
+
+    /// Probes the cluster once.
+    pub(crate) async fn check(&self, name: &str) -> Result<(), String> {
+        let probed = self.probe(name).await.map(|(client, _)| client);
+        self.state.send_replace(Some(probed.clone()));
+        probed.map(drop)
+    }
+
     /// Probes the cluster for ever.
     pub(crate) async fn observe(&self, name: &str, report: &watch::Sender<Report>) {
         let (mut health, mut failures, mut since) = (Health::default(), 0_u64, String::new());
@@ -107,7 +129,7 @@ impl Cluster {
     /// Returns the version, and the ClusterRoleBindings that a start would create. Changes nothing.
     pub(crate) async fn examine(&self) -> Result<(String, Vec<String>), String> {
         let (client, version) = self.reconnect().await?;
-        let roles = within(CONNECT_PATIENCE, unbound(&client)).await?;
+        let roles = within(CONNECT_PATIENCE, unbound(&client, self.roles)).await?;
         Ok((version, roles.iter().map(|role| format!("{PREFIX}{role}")).collect()))
     }
 
@@ -115,7 +137,7 @@ impl Cluster {
     async fn probe(&self, name: &str) -> Result<(Client, String), String> {
         let is_new = !matches!(*self.state.borrow(), Some(Ok(_)));
         let (client, version) = if is_new { self.reconnect().await? } else { self.verified().await? };
-        if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name)).await {
+        if is_new && let Err(why) = within(CONNECT_PATIENCE, bind(&client, name, self.roles)).await {
             tracing::warn!(
                 "{name}: grants count only where the cluster binds hanse:view, hanse:edit and hanse:admin: {why}"
             );
@@ -154,10 +176,10 @@ async fn verify(client: &Client) -> Result<String, String> {
     Ok(version["gitVersion"].as_str().unwrap_or("unknown").chars().take(TEXT_CHARS_MAX).collect())
 }
 
-/// Those of the roles `view`, `edit` and `admin` whose ClusterRoleBinding is missing.
-async fn unbound(client: &Client) -> Result<Vec<&'static str>, String> {
+/// Those of the roles whose ClusterRoleBinding is missing.
+async fn unbound(client: &Client, wanted: &[&'static str]) -> Result<Vec<&'static str>, String> {
     let mut roles = Vec::new();
-    for role in ROLES.into_iter().take(3) {
+    for &role in wanted {
         if get(client, &format!("{BINDINGS}/{PREFIX}{role}")).await?.is_none() {
             roles.push(role);
         }
@@ -165,9 +187,9 @@ async fn unbound(client: &Client) -> Result<Vec<&'static str>, String> {
     Ok(roles)
 }
 
-/// Creates the three ClusterRoleBindings if they are missing. Never changes an existing one.
-async fn bind(client: &Client, cluster: &str) -> Result<(), String> {
-    for role in unbound(client).await? {
+/// Creates the ClusterRoleBindings of the roles if they are missing. Never changes an existing one.
+async fn bind(client: &Client, cluster: &str, roles: &[&'static str]) -> Result<(), String> {
+    for role in unbound(client, roles).await? {
         let name = format!("{PREFIX}{role}");
         let binding = json!({
             "metadata": {"name": name}, "subjects": [{"kind": "Group", "name": name}], "roleRef": {"kind": "ClusterRole", "name": role},

@@ -43,6 +43,10 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    pub(crate) fn of_key_pair(identity: Option<KeyPair>) -> Self {
+        Self { identity, ..Self::default() }
+    }
+
     /// Reads the token file, or asks the plugin or the issuer unless the cache has their answer. `cluster` and `user` are
     /// self-contained. `is_refused` says that the server has answered the last credentials with 401.
     ///

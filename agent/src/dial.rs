@@ -15,6 +15,7 @@ use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
+use kube_client::Client;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -25,8 +26,10 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use crate::credentials::{Credentials, KeyPair};
 use crate::error::{AgentError, explained};
 use crate::identity::Identity;
+use crate::transport;
 
 /// While a dial hangs, a parallel attempt starts at this interval, at the host's next address. TCP's own exponential
 /// back-off would be slow to notice that a partition has ended.
@@ -46,16 +49,29 @@ pub(crate) struct Dialer {
     path: String,
     /// The invitation's secret, used until the agent has a certificate.
     secret: Option<String>,
+    /// The same identity as a kubeconfig's `cluster`, and as credentials.
+    entries: Arc<(Value, Credentials)>,
 }
 
 impl Dialer {
     pub(crate) fn new(identity: &Identity) -> Result<Self, AgentError> {
         let Identity { invitation, certificate, .. } = identity;
+        let pair = |own: &String| KeyPair { certificates: own.clone().into(), key: identity.key.clone().into() };
+        let credentials = Credentials::of_key_pair(certificate.as_ref().map(pair));
         Ok(Self {
             tls: Arc::new(tls(identity).map_err(|error| AgentError::Key(error.to_string()))?).into(),
             path: format!("/clusters/{}/agents/{}", invitation.cluster, invitation.name),
             secret: certificate.is_none().then(|| invitation.secret.clone()),
+            entries: Arc::new((json!({"certificate-authority-data": invitation.authority}), credentials)),
         })
+    }
+
+    /// A client for the API of a region. Like the tunnels, it uses no proxy.
+    pub(crate) fn client(&self, server: &str) -> Result<Client, String> {
+        let (cluster, credentials) = &*self.entries;
+        let mut config = transport::config(cluster, &Value::Null, server)?;
+        config.proxy_url = None;
+        transport::client(config, credentials)
     }
 
     pub(crate) async fn register(&self, server: &str, registration: &Registration) -> Result<Registered, AgentError> {

@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
+use hanse_delivery::errand::{Errand, Purpose};
 use hanse_tunnel::headers::{CLUSTER, HEAD_BYTES_MAX, HEADERS_MAX, ROLE, ROLES, USER, passing, stays_below};
 use hanse_tunnel::message::IDLE_MAX;
 use hanse_tunnel::request_target::RequestTarget;
 use hanse_tunnel::splice::splice;
 use http::header::CONTENT_TYPE;
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};
@@ -22,7 +24,8 @@ use kube_client::client::Body;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use crate::cluster::{Clusters, PREFIX, said};
+use crate::cluster::{Cluster, Clusters, PREFIX, said};
+use crate::delivery::errand::Assignment;
 use crate::session::is_of_workload;
 use crate::transport::{is_watch, parameter};
 
@@ -39,6 +42,10 @@ enum Refusal {
     Away(String),
     /// Outcome unknown: the cluster may have received the request.
     Unanswered(String),
+    /// A dry run has failed for another reason than its object.
+    Undecided(String),
+    /// An action names no object that was delivered for its consumer.
+    NotDelivered,
 }
 
 pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
@@ -47,9 +54,10 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
         let (clusters, upgraded) = (Arc::clone(&clusters), upgraded.clone());
         async move {
             let daemon = upgrade::on(&mut request);
-            let name =
+            let mut name =
                 request.headers().get(CLUSTER).and_then(|name| name.to_str().ok()).unwrap_or_default().to_owned();
-            let mut answer = forward(&clusters, &name, request).await.unwrap_or_else(|refusal| status(&name, refusal));
+            let mut answer =
+                respond(&clusters, &mut name, request).await.unwrap_or_else(|refusal| status(&name, refusal));
             // After any response but 101 the connection must stay HTTP: it has the agent's credentials (as in
             // CVE-2018-1002105).
             if answer.status() == StatusCode::SWITCHING_PROTOCOLS {
@@ -69,18 +77,77 @@ pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
     }
 }
 
-async fn forward(
+/// `name` names the cluster. An errand changes it to the name that the user knows.
+async fn respond(
     clusters: &Clusters,
-    name: &str,
+    name: &mut String,
     mut request: Request<Incoming>,
 ) -> Result<Response<ResponseBody>, Refusal> {
     RequestTarget::from_header(&mut request);
-    let target = RequestTarget::of(request.uri(), request.extensions());
     let (mut head, body) = request.into_parts();
     let body = Limited::new(body, REQUEST_BYTES_MAX).collect().await.or(Err(Refusal::Malformed))?.to_bytes();
-    head.headers = impersonating(&head.headers).filter(|_| stays_below(target.as_str())).ok_or(Refusal::Malformed)?;
-    let unknown = || Refusal::Away("its agent does not offer it: check the contexts of its kubeconfig".to_owned());
-    let mut state = clusters.get(name).ok_or_else(unknown)?.state.subscribe();
+    if !stays_below(RequestTarget::of(&head.uri, &head.extensions).as_str()) {
+        return Err(Refusal::Malformed);
+    }
+    let cluster = clusters.get(name).ok_or_else(unknown)?;
+    if let Some(errand) = Errand::of(&head.headers) {
+        return Box::pin(run_errand(cluster, name, &errand, head, body)).await;
+    }
+    head.headers = impersonating(&head.headers).ok_or(Refusal::Malformed)?;
+    forward(cluster, head, body).await
+}
+
+fn unknown() -> Refusal {
+    Refusal::Away("its agent does not offer it: check the contexts of its kubeconfig".to_owned())
+}
+
+async fn run_errand(
+    cluster: &Cluster,
+    shown: &mut String,
+    errand: &Errand,
+    mut head: Parts,
+    body: Bytes,
+) -> Result<Response<ResponseBody>, Refusal> {
+    // The reason is for the cluster's owner, who finds it at the mount.
+    if !matches!(*cluster.state.borrow(), Some(Ok(_))) && !matches!(errand.purpose, Purpose::Enter { .. }) {
+        return Err(Refusal::Away("its API server does not answer".to_owned()));
+    }
+    let assignment = Assignment::of(cluster, errand).await.map_err(Refusal::Away)?;
+    assignment.cluster_name().clone_into(shown);
+    match &errand.purpose {
+        Purpose::DryRun { resource } => {
+            let verdict = assignment.dry_run(resource, &body).await.map_err(Refusal::Undecided)?;
+            Ok(Response::new(Body::from(json!(verdict).to_string().into_bytes()).boxed_unsync()))
+        }
+        Purpose::Action => {
+            let action =
+                assignment.action(head.uri.path()).await.map_err(Refusal::Away)?.ok_or(Refusal::NotDelivered)?;
+            let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+            head.uri = format!("{}{query}", action.path).parse().or(Err(Refusal::Malformed))?;
+            head.extensions.clear();
+            head.headers = passing(&head.headers);
+            head.headers.insert("impersonate-user", action.user.parse().or(Err(Refusal::Malformed))?);
+            let changes = !head.method.is_safe();
+            let response = forward(cluster, head, body).await?;
+            if changes {
+                assignment.conclude(&action).await;
+            }
+            Ok(response)
+        }
+        Purpose::Enter { namespace, name, user, role } => {
+            name.clone_into(shown);
+            let value = |text: &String| HeaderValue::from_str(text).or(Err(Refusal::Malformed));
+            head.headers.insert(USER, value(user)?);
+            head.headers.extend(role.as_ref().map(value).transpose()?.map(|role| (ROLE, role)));
+            head.headers = impersonating(&head.headers).ok_or(Refusal::Malformed)?;
+            forward(&*assignment.ordered_cluster(namespace, name).await.map_err(Refusal::Away)?, head, body).await
+        }
+    }
+}
+
+/// Sends a request whose headers impersonate a user.
+async fn forward(cluster: &Cluster, head: Parts, body: Bytes) -> Result<Response<ResponseBody>, Refusal> {
+    let (target, mut state) = (RequestTarget::of(&head.uri, &head.extensions), cluster.state.subscribe());
     let known = state.wait_for(Option::is_some).await.ok().and_then(|state| state.clone());
     let client = known.ok_or_else(unknown)?.map_err(Refusal::Away)?;
     let unanswered = if head.method.is_safe() { Refusal::Away } else { Refusal::Unanswered };
@@ -128,6 +195,12 @@ fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
     let (code, reason, message) = match refusal {
         Refusal::Malformed => {
             (StatusCode::BAD_REQUEST, "BadRequest", format!("the agent of cluster {cluster} cannot read the request"))
+        }
+        Refusal::Undecided(why) => {
+            (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} gave no verdict: {why}"))
+        }
+        Refusal::NotDelivered => {
+            (StatusCode::NOT_FOUND, "NotFound", format!("the object has not been delivered to cluster {cluster}"))
         }
         Refusal::Away(why) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} is out of reach: {why}"))

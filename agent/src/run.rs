@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::cluster::{Cluster, Clusters, Contexts};
+use crate::delivery;
 use crate::dial::Dialer;
 use crate::error::AgentError;
 use crate::identity::{Identity, Store};
@@ -113,6 +114,13 @@ impl Agent {
     async fn serve(mut self, report: watch::Receiver<Report>, renew_every: Duration) -> Result<Infallible, AgentError> {
         let dialer = watch::Sender::new(Dialer::new(&self.identity)?);
         let shared = Shared { dialer: dialer.subscribe(), report, clusters: Arc::clone(&self.clusters) };
+        let (clusters, renewed) = (Arc::clone(&self.clusters), dialer.subscribe());
+        let (servers, is_fixed) = (self.servers().to_vec(), !self.servers.is_empty());
+        let _deliveries = JoinSet::from_iter([async move {
+            let regions = watch::Sender::default();
+            let served = join_all(clusters.iter().map(|(name, cluster)| delivery::serve(name, cluster, &regions)));
+            tokio::join!(served, delivery::regions::observe(&regions, renewed, servers, is_fixed));
+        }]);
         // One task per server, each in its own `JoinSet`, which aborts the task when dropped.
         let (mut links, mut pause) = (BTreeMap::<String, JoinSet<()>>::new(), Duration::ZERO);
         loop {

@@ -44,6 +44,12 @@ impl Source {
         })
     }
 
+    /// A self-contained kubeconfig that stands in no file. As in a pod, its server is reached without a proxy.
+    pub(crate) fn inline(content: Value) -> Self {
+        let (credentials, loaded) = (CredentialCache::new(PLUGIN_TIMEOUT), Mutex::new((Arc::new(content), None)));
+        Self { path: PathBuf::new(), credentials, loaded }
+    }
+
     pub(crate) fn is_pod(&self) -> bool {
         self.path.as_os_str().is_empty()
     }

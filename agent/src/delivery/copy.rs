@@ -1,0 +1,168 @@
+//! Builds the copy of an order, and checks what it would touch in the cluster. A dry run and a delivery share this.
+
+use std::collections::BTreeMap;
+
+use hanse_delivery::order::{carried, content};
+use serde_json::{Value, json};
+
+use super::fields::{self, MANAGER};
+use super::inputs::INPUT_OF;
+use super::object::{expect, field, label, labels_below, owners};
+use super::pass::Stop;
+use super::references::{NAMED_MAX, Reference, translate_namespaces};
+use super::summary::{OrderSummary, STAMP, Stamp};
+use super::survey::ROLE;
+use super::syncer::Syncer;
+use super::table::Key;
+use crate::consent::{CONSUMER, Resource};
+
+/// An order on its way into a namespace of the cluster.
+pub(super) struct Draft<'a> {
+    pub(super) syncer: &'a Syncer,
+    pub(super) consumer: &'a str,
+    pub(super) resource: &'a Resource,
+    pub(super) order: &'a Value,
+    pub(super) summary: &'a OrderSummary,
+    /// The namespace in the cluster.
+    pub(super) target: &'a str,
+    /// The object that has the order's name there.
+    pub(super) copy: Option<&'a Value>,
+}
+
+/// The stamp of an object, if it is a copy that was made for this consumer.
+pub(super) fn own_stamp(copy: &Value, resource: &Resource, consumer: &str) -> Option<Stamp> {
+    Stamp::of(copy, resource).filter(|_| label(copy, CONSUMER) == Some(consumer))
+}
+
+impl Draft<'_> {
+    pub(super) fn path(&self) -> String {
+        self.resource.path(self.target, field(self.order, "name"))
+    }
+
+    /// The options of the apply.
+    pub(super) fn options(is_dry_run: bool) -> String {
+        format!("{MANAGER}{}", if is_dry_run { "&dryRun=All" } else { "" })
+    }
+
+    /// The stamp of the present copy.
+    ///
+    /// # Errors
+    /// The object with the order's name is not the consumer's.
+    pub(super) fn stamp(&self) -> Result<Option<Stamp>, Stop> {
+        let Some(copy) = self.copy else { return Ok(None) };
+        let name = format!("{} {}/{}", self.resource.kind, self.target, field(copy, "name"));
+        let why = match copy["metadata"]["ownerReferences"][0]["kind"].as_str() {
+            Some(owner) => format!("the cluster has a {name} that belongs to a {owner}: use another name"),
+            None => format!("the cluster has a {name} that Hanse has not made: use another name"),
+        };
+        own_stamp(copy, self.resource, self.consumer).map(Some).ok_or_else(|| Stop::refused("NameTaken", why))
+    }
+
+    /// Checks the Secrets and ConfigMaps that the order names for the first time. One that the provider has put into
+    /// the namespace must not be read or overwritten by the operator, nor be taken for a product.
+    pub(super) async fn check_named(&self, stamp: Option<&Stamp>) -> Result<(), Stop> {
+        if self.summary.named.len() > NAMED_MAX {
+            return Err(Stop::refused(
+                "Refused",
+                format!("an object may name at most {NAMED_MAX} Secrets and ConfigMaps"),
+            ));
+        }
+        for reference in self.summary.named.iter().filter(|own| stamp.is_none_or(|stamp| !stamp.names(own))) {
+            let resource = &self.syncer.related[reference.kind];
+            let found = self.syncer.cluster.get(&resource.path(self.target, &reference.name)).await?;
+            if found.is_some_and(|found| !self.may_name(reference, &found)) {
+                let name = format!("{} {}/{}", resource.kind, self.target, reference.name);
+                return Err(Stop::refused(
+                    "NameTaken",
+                    format!("the cluster has a {name} that is not yours: name another"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn may_name(&self, reference: &Reference, found: &Value) -> bool {
+        let is_owner = |uid: &str| {
+            self.syncer
+                .copies
+                .iter()
+                .flat_map(|table| table.within("", self.target, ""))
+                .any(|(_, copy)| copy.uid == uid)
+        };
+        // Another export has brought it up.
+        let is_mirrored = || {
+            let key = Key::new(self.consumer, field(self.order, "namespace"), &reference.name);
+            let (_, origin) = self.syncer.home(self.consumer)?.related[reference.kind].get(&key)?.mirror?;
+            origin.starts_with(field(found, "uid")).then_some(())
+        };
+        label(found, ROLE).is_some()
+            || labels_below(found, INPUT_OF).next().is_some()
+            || owners(found).any(is_owner)
+            || is_mirrored().is_some()
+    }
+
+    /// The fields that the user has written, as the cluster needs them.
+    ///
+    /// # Errors
+    /// A field names a namespace that is not the consumer's.
+    pub(super) fn content(&self) -> Result<Value, Stop> {
+        let (own, shared) = (field(self.order, "namespace"), &self.syncer.consent.shared_namespaces);
+        let translate = |name: &str| {
+            let is_own = || {
+                let found = self.syncer.namespaces.get(&Key::new("", "", name))?;
+                found.owner.filter(|(consumer, _)| consumer == self.consumer).map(|_| name.to_owned())
+            };
+            if name == own || name == self.target {
+                return Some(self.target.to_owned());
+            }
+            let is_shared = shared.iter().any(|shared| shared == name || shared == "*");
+            let mapped = self.syncer.own_namespace(self.consumer, name).map(|(mapped, _)| mapped);
+            is_shared.then(|| name.to_owned()).or(mapped).or_else(is_own)
+        };
+        let mut written: Value = content(self.order).map(|(name, value)| (name.clone(), value.clone())).collect();
+        fields::drop_defaults(&mut written, &self.resource.defaults, self.copy.map_or(&Value::Null, fields::owned));
+        for (name, value) in written.as_object_mut().into_iter().flatten() {
+            translate_namespaces(name, value, &translate).map_err(|(path, name)| {
+                let why = "must be a namespace that this workspace has in the cluster, or one that the provider shares";
+                let cause =
+                    json!({"reason": "FieldValueForbidden", "field": path, "message": format!("{name:?} {why}")});
+                Stop::Refused { reason: "Refused", message: format!("{path}: {name:?} {why}"), causes: vec![cause] }
+            })?;
+        }
+        Ok(written)
+    }
+
+    /// The body of the server-side apply. It has no precondition yet.
+    pub(super) fn unconditional(&self, named: BTreeMap<String, String>) -> Result<Value, Stop> {
+        let (mut desired, name) = (self.content()?, field(self.order, "name"));
+        let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
+            .map(|field| carried(self.order, field).map(|(key, value)| (key.clone(), value.clone())).collect());
+        let of = format!("{}/{name}", self.resource.kind);
+        let stamp = Stamp { of, uid: self.summary.uid.clone(), content: self.summary.content, named };
+        labels[CONSUMER] = self.consumer.into();
+        annotations[STAMP] = json!(stamp).to_string().into();
+        desired["apiVersion"] = self.resource.api_version().into();
+        desired["kind"] = self.resource.kind.as_str().into();
+        desired["metadata"] =
+            json!({"namespace": self.target, "name": name, "labels": labels, "annotations": annotations});
+        Ok(desired)
+    }
+
+    /// The body of a server-side apply that fails if the copy has changed since it was read.
+    pub(super) fn desired(&self, named: BTreeMap<String, String>) -> Result<Value, Stop> {
+        let mut desired = self.unconditional(named)?;
+        expect(&mut desired, self.copy);
+        Ok(desired)
+    }
+
+    /// The order with the values that others have given its fields in the copy. `None` if they have changed none, or if
+    /// the order itself has changed since.
+    pub(super) fn taken_back(&self) -> Option<Value> {
+        let (copy, mut order) = (self.copy?, self.order.clone());
+        self.stamp().ok()?.filter(|stamp| stamp.content == self.summary.content && stamp.uid == self.summary.uid)?;
+        fields::lost(&self.content().ok()?, fields::owned(copy))
+            .iter()
+            .for_each(|path| fields::take_back(&mut order, copy, path));
+        (order != *self.order).then_some(order)
+    }
+}

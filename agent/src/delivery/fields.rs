@@ -1,0 +1,126 @@
+//! Which fields of a copy are the user's: those that the agent applies, and that it still owns.
+
+use serde_json::Value;
+
+use crate::kubeconfig::items;
+
+/// The agent's field manager in copies. All exports share it, so that a successor takes a copy over.
+pub(super) const MANAGER: &str = "hanse";
+
+/// The `fieldsV1` of the agent's last apply; null if there was none.
+pub(super) fn owned(copy: &Value) -> &Value {
+    let is_own = |entry: &&Value| entry["manager"] == MANAGER && entry["operation"] == "Apply";
+    items(&copy["metadata"]["managedFields"]).iter().find(is_own).map_or(&Value::Null, |entry| &entry["fieldsV1"])
+}
+
+/// Whether another manager has written a part of the copy that could be the user's.
+pub(super) fn has_rival(copy: &Value) -> bool {
+    let is_content = |field: &String| !["f:metadata", "f:status"].contains(&field.as_str());
+    let writes_content = |entry: &Value| entry["fieldsV1"].as_object().is_some_and(|own| own.keys().any(is_content));
+    items(&copy["metadata"]["managedFields"]).iter().any(|entry| entry["manager"] != MANAGER && writes_content(entry))
+}
+
+/// Removes the fields that have their default, because the workspace has filled them in. The cluster does the same,
+/// and others may then change them. A field that the agent has once applied stays.
+pub(super) fn drop_defaults(value: &mut Value, schema: &Value, owned: &Value) {
+    let Some(fields) = value.as_object_mut().filter(|_| !schema.is_null()) else { return };
+    fields.retain(|name, value| {
+        let schema = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
+        let owned = &owned[format!("f:{name}")];
+        let is_default = schema.get("default") == Some(value);
+        let was_filled = value.as_object().is_some_and(|fields| !fields.is_empty());
+        drop_defaults(value, schema, owned);
+        // A map may hold only the defaults of its fields.
+        let is_default = is_default || was_filled && schema.get("default") == Some(value);
+        !(is_default && owned.is_null())
+    });
+}
+
+/// The paths of the fields of `desired` that another manager has changed or removed. A list counts as one field.
+pub(super) fn lost(desired: &Value, owned: &Value) -> Vec<Vec<String>> {
+    let mut paths = Vec::new();
+    for (name, value) in desired.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        let owned = &owned[format!("f:{name}")];
+        let below = match value {
+            _ if owned.as_object().is_some_and(|below| below.is_empty()) => Vec::new(),
+            Value::Object(_) => lost(value, owned),
+            Value::Array(list) if list.iter().all(|item| is_item_owned(item, owned)) => Vec::new(),
+            _ if owned.is_null() || value.is_array() => vec![Vec::new()],
+            _ => Vec::new(),
+        };
+        paths.extend(below.into_iter().map(|path| [vec![name.clone()], path].concat()));
+    }
+    paths
+}
+
+/// Whether the fields of a merged list cover one of its items.
+fn is_item_owned(item: &Value, owned: &Value) -> bool {
+    owned.as_object().into_iter().flatten().any(|(element, below)| {
+        match element.split_once(':').and_then(|(form, json)| Some((form, serde_json::from_str::<Value>(json).ok()?))) {
+            Some(("v", value)) => value == *item,
+            // The key holds the defaults of the fields that the item lacks.
+            Some(("k", Value::Object(key))) => {
+                key.iter().all(|(name, value)| item.get(name).is_none_or(|own| own == value))
+                    && lost(item, below).is_empty()
+            }
+            _ => false,
+        }
+    })
+}
+
+/// Gives a field of an order the value that it has in the copy, or removes it.
+pub(super) fn take_back(order: &mut Value, copy: &Value, path: &[String]) {
+    match (path, order.as_object_mut()) {
+        ([name], Some(fields)) => match copy.get(name) {
+            Some(value) => drop(fields.insert(name.clone(), value.clone())),
+            None => drop(fields.shift_remove(name)),
+        },
+        ([name, rest @ ..], Some(fields)) => {
+            fields.get_mut(name).into_iter().for_each(|below| take_back(below, &copy[name], rest));
+        }
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_default_is_not_applied_unless_the_field_was_the_users_before() {
+        let schema = json!({"properties": {"spec": {"properties": {
+            "replicas": {"default": 1}, "size": {"default": "s"}, "disk": {"default": {}, "properties": {"bus": {"default": "sata"}}},
+        }}}});
+        let applied = |owned: Value| {
+            let mut order = json!({"spec": {"replicas": 1, "size": "l", "disk": {"bus": "sata"}, "image": "a"}});
+            drop_defaults(&mut order, &schema, &owned);
+            order["spec"].take()
+        };
+        assert_eq!(applied(json!({"f:spec": {}})), applied(Value::Null));
+        assert_eq!(applied(Value::Null), json!({"size": "l", "image": "a"}));
+        assert_eq!(applied(json!({"f:spec": {"f:replicas": {}}})), json!({"replicas": 1, "size": "l", "image": "a"}));
+    }
+
+    #[test]
+    fn a_field_that_another_manager_has_changed_is_found_and_taken_back() {
+        let mut order = json!({"spec": {
+            "run": "Halted", "gone": 1, "kept": 1, "atomic": {"a": 1}, "empty": {}, "set": ["a"], "ports": [{"port": 80, "to": 1}], "none": [],
+        }});
+        let mut owned = json!({"f:spec": {
+            "f:kept": {}, "f:atomic": {}, "f:set": {"v:\"a\"": {}},
+            "f:ports": {"k:{\"port\":80,\"protocol\":\"TCP\"}": {".": {}, "f:port": {}, "f:to": {}}},
+        }});
+        assert_eq!(lost(&order, &owned), [["spec", "run"], ["spec", "gone"]]);
+        for path in lost(&order, &owned) {
+            take_back(&mut order, &json!({"spec": {"run": "Always", "kept": 2}}), &path);
+        }
+        assert_eq!(
+            (&order["spec"]["run"], order["spec"].get("gone"), &order["spec"]["kept"]),
+            (&json!("Always"), None, &json!(1))
+        );
+        owned["f:spec"]["f:ports"] = json!({"k:{\"port\":80}": {".": {}, "f:port": {}}});
+        assert_eq!(lost(&order, &owned), [["spec", "run"], ["spec", "ports"]]);
+    }
+}

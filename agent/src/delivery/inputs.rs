@@ -1,0 +1,124 @@
+//! Carries down the Secrets and ConfigMaps that an order names, if the workspace has its own of these names.
+//!
+//! An input stays in the cluster until the user deletes it, or until no copy names it. It has no finalizer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_delivery::annotation;
+use hanse_delivery::order::{MIRROR, carried};
+use serde_json::{Value, json};
+
+use super::api::Failure;
+use super::copy::Draft;
+use super::object::{expect, field, label, labels_below, metadata_patch};
+use super::pass::{Pass, Stop, Visit};
+use super::references::Reference;
+use super::summary::{INPUTS, ORIGIN, OrderSummary, Stamp};
+use super::table::Key;
+
+/// An input in the cluster has a label with this prefix for each export that needs it.
+pub(super) const INPUT_OF: &str = "input.compute.hanse.dev/";
+/// The cluster would fill such a Secret with a token of its own.
+pub(super) const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
+
+impl Visit<'_> {
+    /// Whether, by the tables, a copy was applied with the present inputs, and its order records them.
+    pub(super) fn has_current_inputs(&self, order: &OrderSummary, stamp: &Stamp) -> bool {
+        let Pass { syncer, consumer, region, .. } = self.pass;
+        let is_current = |reference: &Reference| {
+            let own = region.related[reference.kind].get(&Key::new(consumer, self.namespace, &reference.name));
+            let version = own.filter(|own| own.mirror.is_none()).map(|own| own.version).unwrap_or_default();
+            let is_recorded = order.inputs.contains(reference) != version.is_empty();
+            stamp.named.get(&reference.to_string()) == Some(&version)
+                && (is_recorded || !self.pass.may_use(&syncer.related[reference.kind].plural))
+        };
+        order.named.iter().all(is_current) && order.inputs.is_subset(&order.named)
+    }
+
+    /// Returns [`Stamp::named`], and the order if its record of inputs was written.
+    pub(super) async fn carry_inputs(
+        &self,
+        draft: &Draft<'_>,
+    ) -> Result<(BTreeMap<String, String>, Option<Value>), Stop> {
+        let Pass { syncer, cluster, workspace, .. } = self.pass;
+        let (mut named, mut inputs) = (BTreeMap::new(), BTreeSet::new());
+        let order_path = draft.resource.path(self.namespace, field(draft.order, "name"));
+        for reference in &draft.summary.named {
+            let (resource, was_carried) = (&syncer.related[reference.kind], draft.summary.inputs.contains(reference));
+            named.insert(reference.to_string(), String::new());
+            if !self.pass.may_use(&resource.plural) {
+                inputs.extend(was_carried.then(|| reference.clone()));
+                continue;
+            }
+            let path = resource.path(draft.target, &reference.name);
+            let held = cluster.get(&path).await?;
+            match workspace.get(&resource.path(self.namespace, &reference.name)).await? {
+                Some(own) if label(&own, MIRROR).is_none() => {
+                    self.carry(&path, &own, held).await?;
+                    named.insert(reference.to_string(), field(&own, "resourceVersion").to_owned());
+                    inputs.insert(reference.clone());
+                }
+                None if was_carried && let Some(held) = held => {
+                    // The record must be as new as the absence: a restore may lie between the two reads.
+                    let order = workspace.get(&order_path).await?.unwrap_or_default();
+                    if annotation(&order, INPUTS) == annotation(draft.order, INPUTS) {
+                        self.release(&path, &held).await?;
+                    }
+                }
+                _ => {}
+            }
+        }
+        if inputs == draft.summary.inputs {
+            return Ok((named, None));
+        }
+        let list =
+            Some(inputs.iter().map(Reference::to_string).collect::<Vec<_>>().join(",")).filter(|list| !list.is_empty());
+        let patch = metadata_patch(draft.order, json!({"annotations": {INPUTS: list}}));
+        Ok((named, Some(workspace.merge(&order_path, &patch).await?)))
+    }
+
+    /// Applies an input, unless the cluster has something else under its name.
+    async fn carry(&self, path: &str, own: &Value, mut held: Option<Value>) -> Result<(), Stop> {
+        let Pass { syncer, cluster, .. } = self.pass;
+        let (name, version, mark) =
+            (field(own, "name"), field(own, "resourceVersion"), format!("{INPUT_OF}{}", syncer.key));
+        if own["type"] == ACCOUNT_TOKEN {
+            return Err(Stop::refused("Refused", format!("the Secret {name} holds the token of a service account")));
+        }
+        if held.as_ref().is_some_and(|held| labels_below(held, INPUT_OF).next().is_none()) {
+            let why = format!(
+                "the cluster has another {} {name}: rename or delete yours",
+                own["kind"].as_str().unwrap_or_default()
+            );
+            return Err(Stop::refused("NameTaken", why));
+        }
+        if held.as_ref().is_some_and(|held| annotation(held, ORIGIN) == Some(version) && label(held, &mark).is_some()) {
+            return Ok(());
+        }
+        // A type cannot change, so the user has replaced the Secret.
+        if let Some(replaced) = held.take_if(|held| held["type"] != own["type"]) {
+            cluster.delete_unchanged(path, &replaced).await?;
+        }
+        let mut labels: Value = carried(own, "labels").map(|(key, value)| (key.clone(), value.clone())).collect();
+        labels[mark] = "true".into();
+        let fields = ["apiVersion", "kind", "type", "data", "binaryData"].into_iter();
+        let mut desired: Value = fields.filter_map(|field| Some((field, own.get(field)?.clone()))).collect();
+        desired["metadata"] = json!({"name": name, "labels": labels, "annotations": {ORIGIN: version}});
+        expect(&mut desired, held.as_ref());
+        cluster.apply(path, &syncer.key, &desired).await.map(drop).map_err(Stop::of_cluster)
+    }
+
+    /// Deletes an input of this export in the cluster. Only removes the label while another export needs it.
+    pub(super) async fn release(&self, path: &str, held: &Value) -> Result<(), Failure> {
+        let Pass { syncer, cluster, .. } = self.pass;
+        let needed_by: Vec<&str> = labels_below(held, INPUT_OF).collect();
+        if needed_by == [&syncer.key] {
+            return cluster.delete_unchanged(path, held).await;
+        }
+        if needed_by.contains(&&*syncer.key) {
+            let labels = json!({format!("{INPUT_OF}{}", syncer.key): null});
+            cluster.merge(path, &metadata_patch(held, json!({"labels": labels}))).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,202 @@
+//! One turn of one consumer: runs its tasks, namespace by namespace.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+use serde_json::Value;
+use tokio::sync::OnceCell;
+
+use super::api::{Api, Failure};
+use super::lock;
+use super::order::Report;
+use super::queue::Task;
+use super::summary::BindingSummary;
+use super::survey::{FOLLOW_UPS, LAST_ROUND};
+use super::syncer::{Region, Syncer};
+use crate::kubeconfig::items;
+
+/// The most orders of one pass that are worked on at a time.
+const ORDERS_MAX: usize = 8;
+
+/// Why an order does not arrive now.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum Stop {
+    /// It would fail again as it is. The user gets the message.
+    #[error("{message}")]
+    Refused { reason: &'static str, message: String, causes: Vec<Value> },
+    /// Worth another attempt.
+    #[error(transparent)]
+    Failed(#[from] Failure),
+}
+
+impl Stop {
+    pub(super) fn refused(reason: &'static str, message: String) -> Self {
+        Self::Refused { reason, message, causes: Vec::new() }
+    }
+
+    /// Classifies the failure of a write in the cluster.
+    pub(super) fn of_cluster(failure: Failure) -> Self {
+        match &failure {
+            Failure::Status(code, status) if failure.is_refusal() => {
+                let causes = if *code == 422 { items(&status["details"]["causes"]).to_vec() } else { Vec::new() };
+                Self::Refused { reason: "Refused", message: failure.to_string(), causes }
+            }
+            _ => Self::Failed(failure),
+        }
+    }
+}
+
+/// A consumer, with its binding as the table has it.
+pub(super) struct Pass<'a> {
+    pub(super) syncer: &'a Syncer,
+    pub(super) consumer: &'a str,
+    pub(super) region: Arc<Region>,
+    pub(super) binding_name: String,
+    pub(super) binding: BindingSummary,
+    pub(super) cluster: Api,
+    /// Reads are linearizable, and follow the consumer to another region.
+    pub(super) workspace: Api,
+}
+
+/// The part of a pass that concerns one namespace.
+pub(super) struct Visit<'a> {
+    pub(super) pass: &'a Pass<'a>,
+    /// As the workspace names it.
+    pub(super) namespace: &'a str,
+    /// The result of [`Visit::settle`].
+    pub(super) settled: OnceCell<Result<String, Stop>>,
+}
+
+/// Runs the tasks of a consumer, and returns those that have failed.
+pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTreeSet<Task> {
+    let Some(mut pass) = Pass::of(syncer, consumer) else {
+        lock(&syncer.carried_events).retain(|(own, _), _| own != consumer);
+        return BTreeSet::new();
+    };
+    if !pass.region.is_filled() {
+        return tasks.iter().cloned().collect();
+    }
+    (pass.cluster, pass.workspace) = (pass.cluster.fenced(&syncer.tenure), pass.workspace.fenced(&syncer.tenure));
+    let (mut failed, mut by_namespace) = (BTreeSet::new(), BTreeMap::<&str, Vec<&Task>>::new());
+    for task in tasks {
+        match task {
+            Task::Bindings => note(&mut failed, consumer, task, Box::pin(pass.serve_bindings()).await),
+            Task::Workspace => pass.enqueue_namespaces(),
+            Task::Namespace(namespace) => pass.visit(namespace).enqueue_orders(),
+            Task::Order { namespace, .. } | Task::Survey { namespace, .. } => {
+                by_namespace.entry(namespace).or_default().push(task);
+            }
+        }
+    }
+    for (namespace, tasks) in by_namespace {
+        Box::pin(pass.visit(namespace).run(&tasks, &mut failed)).await;
+    }
+    failed
+}
+
+fn note(failed: &mut BTreeSet<Task>, consumer: &str, task: &Task, result: Result<(), impl std::fmt::Display>) {
+    if let Err(why) = result {
+        tracing::debug!("{task:?} of {consumer} is tried again: {why}");
+        failed.insert(task.clone());
+    }
+}
+
+impl<'a> Pass<'a> {
+    /// `None` unless the consumer has a binding that has chosen this cluster.
+    pub(super) fn of(syncer: &'a Syncer, consumer: &'a str) -> Option<Self> {
+        let region = syncer.home(consumer)?;
+        let own = region.bindings.within(consumer, "", "").into_iter();
+        let own = own.filter(|(_, binding)| binding.cluster.as_ref() == Some(&syncer.consent.cluster));
+        let (binding_name, binding) = own.max_by_key(|(_, binding)| binding.is_serving)?;
+        let workspace = region.api.below(&format!("/clusters/{consumer}"));
+        Some(Self { syncer, consumer, region, binding_name, binding, cluster: syncer.cluster.clone(), workspace })
+    }
+
+    pub(super) fn visit(&'a self, namespace: &'a str) -> Visit<'a> {
+        Visit { pass: self, namespace, settled: OnceCell::new() }
+    }
+
+    /// Whether the consumer has accepted the claim on a resource of the core group.
+    pub(super) fn may_use(&self, plural: &str) -> bool {
+        self.binding.claims.contains(plural)
+    }
+
+    fn enqueue_namespaces(&self) {
+        let recorded = self.binding.record.iter().flat_map(|record| record.delivered.keys().cloned());
+        let all: BTreeSet<String> =
+            self.region.orders.iter().flat_map(|own| own.namespaces(self.consumer)).chain(recorded).collect();
+        for namespace in all {
+            self.syncer.queue.add(self.consumer, Task::Namespace(namespace.clone()));
+            self.syncer.queue.add(self.consumer, Task::Survey { namespace, round: LAST_ROUND });
+        }
+    }
+}
+
+impl Visit<'_> {
+    fn enqueue_orders(&self) {
+        let Pass { syncer, consumer, region, .. } = self.pass;
+        for (kind, table) in region.orders.iter().enumerate() {
+            for (name, _) in table.within(consumer, self.namespace, "") {
+                self.keep_sweeping();
+                if !self.agrees(kind, &name) {
+                    syncer.queue.add(
+                        consumer,
+                        Task::Order { namespace: self.namespace.to_owned(), kind, name, is_forced: false },
+                    );
+                }
+            }
+        }
+    }
+
+    fn keep_sweeping(&self) {
+        lock(&self.pass.syncer.unswept).insert((self.pass.consumer.to_owned(), self.namespace.to_owned()));
+    }
+
+    /// Brings products up before the status, so that a user who has waited for `Ready` finds them.
+    async fn run(&self, tasks: &[&Task], failed: &mut BTreeSet<Task>) {
+        let Pass { syncer, consumer, .. } = self.pass;
+        let mut orders = BTreeMap::new();
+        for &task in tasks {
+            // A forced task sorts after the other one of its order, and replaces it.
+            if let Task::Order { kind, name, is_forced, .. } = task
+                && (*is_forced || !self.agrees(*kind, name) && !orders.contains_key(&(*kind, name)))
+            {
+                orders.insert((*kind, name), (task, *is_forced));
+            }
+        }
+        let mut reports: Vec<(&Task, Report)> = Vec::new();
+        let deliveries: Vec<_> =
+            orders
+                .into_iter()
+                .map(|((kind, name), (task, is_forced))| async move {
+                    (task, self.deliver(kind, name, task, is_forced).await)
+                })
+                .collect();
+        for (task, result) in stream::iter(deliveries).buffer_unordered(ORDERS_MAX).collect::<Vec<_>>().await {
+            self.keep_sweeping();
+            note(failed, consumer, task, result.map(|report| reports.extend(report.map(|report| (task, report)))));
+        }
+        let round = |task: &&Task| if let Task::Survey { round, .. } = task { Some(*round) } else { None };
+        let (round, is_news) = (tasks.iter().filter_map(round).min(), reports.iter().any(|(_, report)| report.is_news));
+        if round.is_some() || reports.iter().any(|(_, report)| report.needs_survey) {
+            let copies: Vec<_> =
+                reports.iter().filter_map(|(_, report)| Some((report.kind, report.copy.as_ref()?))).collect();
+            let surveyed = Box::pin(self.survey(&copies, round.is_some())).await;
+            let surveys = tasks.iter().filter(|task| matches!(task, Task::Survey { .. }));
+            surveys.for_each(|task| note(failed, consumer, task, surveyed.clone()));
+        }
+        let writes: Vec<_> =
+            reports.iter().map(|(task, report)| async move { (*task, self.report(report).await) }).collect();
+        for (task, result) in stream::iter(writes).buffer_unordered(ORDERS_MAX).collect::<Vec<_>>().await {
+            note(failed, consumer, task, result);
+        }
+        if let Some((round, delay)) = round
+            .filter(|_| !is_news)
+            .or(is_news.then_some(0))
+            .and_then(|round| Some((round + 1, FOLLOW_UPS.get(round)?)))
+        {
+            syncer.queue.add_after(consumer, Task::Survey { namespace: self.namespace.to_owned(), round }, *delay);
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! What the tables keep of an object: enough to see whether a pass must read it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hanse_delivery::annotation;
+use hanse_delivery::order::{self, DELIVERED, FINALIZER, MIRROR};
+use hanse_delivery::record::{self, Record};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::object::{digest, field, finalizers, generation, is_deleting, label};
+use super::references::{Reference, named};
+use super::{fields, status};
+use crate::consent::{CONSUMER, Consent, Resource};
+use crate::kubeconfig::{items, text};
+
+/// Annotation of a copy: its [`Stamp`].
+pub(super) const STAMP: &str = "compute.hanse.dev/order";
+/// Annotation of an order: the inputs that were carried. An input that stands here and is absent was deleted. One that
+/// is only absent may be newer than the backup from which the workspace was restored.
+pub(super) const INPUTS: &str = "compute.hanse.dev/inputs";
+/// Annotation of a mirror or a carried input: the version of its original.
+pub(super) const ORIGIN: &str = "compute.hanse.dev/origin";
+/// Annotation of a namespace in the cluster: its name in the workspace.
+pub(super) const SOURCE: &str = "compute.hanse.dev/namespace";
+/// A namespace has a label and an annotation with this prefix for each export that uses it. The label holds the uid of
+/// the binding, and the annotation the hash of the template.
+pub(super) const USED_BY: &str = "export.compute.hanse.dev/";
+
+/// An order in a workspace.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct OrderSummary {
+    pub(super) uid: String,
+    pub(super) is_deleting: bool,
+    pub(super) has_finalizer: bool,
+    /// A deletion goes on when this changes.
+    finalizers: usize,
+    /// A hash of all that goes to the copy.
+    pub(super) content: u64,
+    pub(super) status: u64,
+    /// The message of the condition `Delivered`, if that is true for the present generation.
+    pub(super) arrival: Option<String>,
+    pub(super) named: BTreeSet<Reference>,
+    /// As [`INPUTS`].
+    pub(super) inputs: BTreeSet<Reference>,
+}
+
+impl OrderSummary {
+    pub(super) fn of(object: &Value, resource: &Resource, consent: &Consent) -> Self {
+        let map = |pairs: &mut dyn Iterator<Item = (&String, &Value)>| -> Value {
+            pairs.map(|(name, value)| (name.clone(), value.clone())).collect()
+        };
+        let marks = ["labels", "annotations"].map(|field| map(&mut order::carried(object, field)));
+        let delivered = order::condition(object, DELIVERED);
+        let has_arrived = delivered["status"] == "True" && delivered["observedGeneration"] == generation(object);
+        let mut named = named(object);
+        named.extend(super::mount::secret_of(consent, resource, field(object, "name")));
+        Self {
+            uid: field(object, "uid").to_owned(),
+            is_deleting: is_deleting(object),
+            has_finalizer: finalizers(object).any(|own| own == FINALIZER),
+            finalizers: finalizers(object).count(),
+            content: digest(&json!([map(&mut order::content(object)), marks])),
+            status: status::fingerprint(object),
+            arrival: has_arrived.then(|| text(&delivered["message"]).to_owned()),
+            named,
+            inputs: annotation(object, INPUTS).unwrap_or_default().split(',').filter_map(Reference::parse).collect(),
+        }
+    }
+}
+
+/// Says from which order, and from which state of it, a copy was made.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Stamp {
+    /// `<kind>/<name>`. An operator may copy the annotation to what it makes.
+    pub(super) of: String,
+    pub(super) uid: String,
+    pub(super) content: u64,
+    /// The Secrets and ConfigMaps that the order names, with the `resourceVersion` of each that is an input.
+    pub(super) named: BTreeMap<String, String>,
+}
+
+impl Stamp {
+    /// `None` unless the object is a copy.
+    pub(super) fn of(object: &Value, resource: &Resource) -> Option<Self> {
+        let stamp: Self = serde_json::from_str(annotation(object, STAMP)?).ok()?;
+        (stamp.of == format!("{}/{}", resource.kind, field(object, "name"))).then_some(stamp)
+    }
+
+    pub(super) fn names(&self, reference: &Reference) -> bool {
+        self.named.contains_key(&reference.to_string())
+    }
+}
+
+/// A copy in the cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct CopySummary {
+    pub(super) uid: String,
+    pub(super) stamp: Stamp,
+    pub(super) is_deleting: bool,
+    pub(super) status: u64,
+    /// A hash of the fields that the agent owns. It changes when another manager changes one of them.
+    pub(super) owned: u64,
+    pub(super) has_rival: bool,
+}
+
+impl CopySummary {
+    pub(super) fn of(object: &Value, resource: &Resource) -> Option<Self> {
+        Some(Self {
+            uid: field(object, "uid").to_owned(),
+            stamp: Stamp::of(object, resource)?,
+            is_deleting: is_deleting(object),
+            status: status::fingerprint(object),
+            owned: digest(fields::owned(object)),
+            has_rival: fields::has_rival(object),
+        })
+    }
+}
+
+/// A Secret, a ConfigMap or a product in a workspace.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct RelatedSummary {
+    pub(super) uid: String,
+    pub(super) version: String,
+    /// For a mirror: the key of its export, and its [`ORIGIN`].
+    pub(super) mirror: Option<(String, String)>,
+}
+
+impl RelatedSummary {
+    pub(super) fn of(object: &Value) -> Self {
+        let origin = annotation(object, ORIGIN).unwrap_or_default();
+        Self {
+            uid: field(object, "uid").to_owned(),
+            version: field(object, "resourceVersion").to_owned(),
+            mirror: label(object, MIRROR).map(|export| (export.to_owned(), origin.to_owned())),
+        }
+    }
+}
+
+/// A namespace in the cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct NamespaceSummary {
+    pub(super) uid: String,
+    /// The consumer, and its name for the namespace. `None` for a namespace that Hanse has not made.
+    pub(super) owner: Option<(String, String)>,
+    /// As the label of [`USED_BY`].
+    pub(super) binding: Option<String>,
+    /// As the annotation of [`USED_BY`].
+    pub(super) template: Option<String>,
+    pub(super) is_deleting: bool,
+}
+
+impl NamespaceSummary {
+    pub(super) fn of(object: &Value, export: &str) -> Self {
+        let (owner, used_by) = (label(object, CONSUMER).zip(annotation(object, SOURCE)), format!("{USED_BY}{export}"));
+        Self {
+            uid: field(object, "uid").to_owned(),
+            owner: owner.map(|(consumer, name)| (consumer.to_owned(), name.to_owned())),
+            binding: label(object, &used_by).map(str::to_owned),
+            template: annotation(object, &used_by).map(str::to_owned),
+            is_deleting: is_deleting(object),
+        }
+    }
+
+    pub(super) fn is_of(&self, consumer: &str, namespace: &str) -> bool {
+        self.owner.as_ref().is_some_and(|(own, name)| own == consumer && name == namespace)
+    }
+}
+
+/// A binding of the export.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct BindingSummary {
+    pub(super) uid: String,
+    pub(super) cluster: Option<String>,
+    pub(super) prefix: Option<String>,
+    pub(super) record: Option<Record>,
+    pub(super) is_deleting: bool,
+    pub(super) keeps: bool,
+    /// Whether it serves a resource. One that is being deleted does so until its objects are gone.
+    pub(super) is_serving: bool,
+    /// The resources of the accepted claims.
+    pub(super) claims: BTreeSet<String>,
+    /// The last segment of the workspace's path.
+    pub(super) workspace: String,
+}
+
+impl BindingSummary {
+    /// `None` for the binding of a restored copy that still has the record and the path of its original.
+    pub(super) fn if_current(object: &Value) -> Option<Self> {
+        Some(Self::of(object)).filter(|own| own.record.is_some() || annotation(object, record::RECORD).is_none())
+    }
+
+    pub(super) fn of(object: &Value) -> Self {
+        let own = |key: &str| annotation(object, key).map(str::to_owned);
+        let claims = items(&object["status"]["appliedPermissionClaims"]).iter();
+        let claims = claims.filter(|claim| text(&claim["group"]).is_empty());
+        Self {
+            uid: field(object, "uid").to_owned(),
+            cluster: own(record::CLUSTER),
+            prefix: own(record::PREFIX),
+            record: Record::of(object, annotation(object, "kcp.io/cluster").unwrap_or_default()),
+            is_deleting: is_deleting(object),
+            keeps: record::keeps(object),
+            is_serving: !items(&object["status"]["boundResources"]).is_empty(),
+            claims: claims.map(|claim| text(&claim["resource"]).to_owned()).collect(),
+            workspace: own("kcp.io/path").unwrap_or_default().rsplit(':').next().unwrap_or_default().to_owned(),
+        }
+    }
+}

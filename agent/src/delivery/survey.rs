@@ -1,0 +1,262 @@
+//! Lists a namespace of the cluster, and mirrors what the operator has made there for the consumer's orders.
+//!
+//! A product is an object that a copy owns, directly or through other products, or a Secret or ConfigMap that a copy
+//! names and that was not there before it did. Nothing else leaves the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use hanse_delivery::order::{Condition, MIRROR, carried};
+use serde_json::{Value, json};
+
+use super::api::Failure;
+use super::events::subject;
+use super::inputs::{ACCOUNT_TOKEN, INPUT_OF};
+use super::object::{field, is_deleting, label, labels_below, metadata_patch, owners};
+use super::pass::{Pass, Visit};
+use super::queue::Task;
+use super::references::{CONFIG_MAPS, Reference};
+use super::summary::{CopySummary, ORIGIN, OrderSummary, Stamp};
+use super::table::Key;
+use super::{lock, mount};
+
+/// The delays of the surveys that follow a change. An operator's Secrets and events may come after its status.
+pub(super) const FOLLOW_UPS: [Duration; 3] =
+    [Duration::from_millis(400), Duration::from_secs(2), Duration::from_secs(8)];
+/// The round of a survey that no other follows.
+pub(super) const LAST_ROUND: usize = FOLLOW_UPS.len();
+/// Label of a Secret or ConfigMap in the cluster that orders may name. The agent sets `product`. With any other value,
+/// which the provider may set, the object never leaves the cluster.
+pub(super) const ROLE: &str = "compute.hanse.dev/role";
+pub(super) const PRODUCT: &str = "product";
+/// Whoever puts registry credentials into each new namespace can be slower than the first order that names them.
+const NEVER_BY_NAME: [&str; 2] = ["kubernetes.io/dockerconfigjson", "kubernetes.io/dockercfg"];
+/// The longest chain of owners from a product to a copy.
+const OWNERS_MAX: usize = 4;
+
+/// A copy in the surveyed namespace.
+pub(super) struct Delivered {
+    pub(super) kind: usize,
+    pub(super) name: String,
+    pub(super) copy: CopySummary,
+    /// `None` if the workspace has no such order.
+    pub(super) order: Option<OrderSummary>,
+}
+
+/// What a survey has found.
+pub(super) struct Inventory {
+    /// The namespace's name in the cluster.
+    pub(super) target: String,
+    /// By the uids of the copies.
+    pub(super) delivered: BTreeMap<String, Delivered>,
+    /// For each related resource, the metadata of its objects by their names.
+    pub(super) related: Vec<BTreeMap<String, Value>>,
+}
+
+impl Inventory {
+    /// For the uid of each copy and of each object that a copy owns, that copy.
+    fn owned(&self) -> BTreeMap<&str, &Delivered> {
+        let mut owned: BTreeMap<&str, &Delivered> = self.delivered.iter().map(|(uid, own)| (&**uid, own)).collect();
+        for _ in 0..OWNERS_MAX {
+            let objects = self.related.iter().flat_map(BTreeMap::values);
+            let found =
+                objects.filter_map(|own| Some((field(own, "uid"), *owners(own).find_map(|uid| owned.get(uid))?)));
+            owned.extend(found.collect::<Vec<_>>());
+        }
+        owned
+    }
+
+    /// For each Secret and ConfigMap that a copy names, such a copy: one with an order, if there is any.
+    fn named(&self) -> BTreeMap<Reference, &Delivered> {
+        let mut all: Vec<&Delivered> = self.delivered.values().collect();
+        all.sort_by_key(|own| own.order.is_some());
+        all.into_iter()
+            .flat_map(|own| own.copy.stamp.named.keys().filter_map(move |name| Some((Reference::parse(name)?, own))))
+            .collect()
+    }
+}
+
+impl Visit<'_> {
+    /// `read` are copies that the tables may not have yet. A survey that `is_whole` also carries events.
+    pub(super) async fn survey(&self, read: &[(usize, &Value)], is_whole: bool) -> Result<(), Failure> {
+        let Pass { syncer, consumer, .. } = self.pass;
+        let Some(inventory) = self.take_inventory(read).await? else {
+            lock(&syncer.carried_events).remove(&((*consumer).to_owned(), self.namespace.to_owned()));
+            return Ok(());
+        };
+        let (owned, named) = (inventory.owned(), inventory.named());
+        let orders = self.pass.region.orders.iter().flat_map(|table| table.within(consumer, self.namespace, ""));
+        let wanted: BTreeSet<Reference> =
+            orders.filter(|(_, own)| !own.is_deleting).flat_map(|(_, own)| own.named).collect();
+        for (kind, objects) in inventory.related.iter().enumerate() {
+            for (name, object) in objects {
+                let reference = Reference { kind, name: name.clone() };
+                if labels_below(object, INPUT_OF).next().is_some() {
+                    self.release_unnamed(&inventory, &reference, object, &wanted).await?;
+                } else if label(object, ROLE).is_none_or(|role| role == PRODUCT) {
+                    let owner = owned.get(field(object, "uid"));
+                    if let Some(made_for) = owner.or(named.get(&reference)) {
+                        self.mirror(kind, object, made_for, owner.is_some()).await?;
+                    }
+                }
+            }
+            self.remove_mirrors(kind, |name| {
+                let reference = Reference { kind, name: name.to_owned() };
+                objects.get(name).is_some_and(|own| owners(own).next().is_some() || wanted.contains(&reference))
+            })
+            .await?;
+        }
+        if is_whole {
+            self.enqueue_incomplete(&inventory);
+            self.carry_events(&inventory).await?;
+        }
+        Ok(())
+    }
+
+    /// `None` if the export has no such namespace in the cluster.
+    async fn take_inventory(&self, read: &[(usize, &Value)]) -> Result<Option<Inventory>, Failure> {
+        let Pass { syncer, consumer, region, cluster, .. } = self.pass;
+        let found = syncer.own_namespace(consumer, self.namespace).filter(|(_, own)| syncer.is_furnished(own));
+        let settled = self.settled.get().and_then(|settled| settled.clone().ok());
+        let Some(target) = settled.or(found.map(|(name, _)| name)) else { return Ok(None) };
+        let cached = syncer.copies.iter().enumerate();
+        let cached =
+            cached.flat_map(|(kind, table)| table.within("", &target, "").into_iter().map(move |own| (kind, own)));
+        let read = read.iter().filter_map(|&(kind, copy)| {
+            Some((kind, (field(copy, "name").to_owned(), CopySummary::of(copy, &syncer.consent.orders[kind])?)))
+        });
+        let delivered = cached.chain(read).map(|(kind, (name, copy))| {
+            let order = region.orders[kind].get(&Key::new(consumer, self.namespace, &name));
+            (copy.uid.clone(), Delivered { kind, name, copy, order })
+        });
+        let delivered = delivered.collect();
+        let paths: Vec<String> = syncer.related.iter().map(|resource| resource.collection(&target)).collect();
+        let lists = try_join_all(paths.iter().map(|path| cluster.list_metadata(path))).await?;
+        let by_name = |list: Vec<Value>| list.into_iter().map(|own| (field(&own, "name").to_owned(), own)).collect();
+        Ok(Some(Inventory { target, delivered, related: lists.into_iter().map(by_name).collect() }))
+    }
+
+    /// Releases an input that no order and no copy names. A copy without an order keeps its inputs.
+    async fn release_unnamed(
+        &self,
+        inventory: &Inventory,
+        reference: &Reference,
+        held: &Value,
+        wanted: &BTreeSet<Reference>,
+    ) -> Result<(), Failure> {
+        let Pass { syncer, cluster, .. } = self.pass;
+        let is_orphans = |own: &Delivered| own.order.is_none() && own.copy.stamp.names(reference);
+        if wanted.contains(reference)
+            || reference.kind > CONFIG_MAPS
+            || !labels_below(held, INPUT_OF).any(|own| own == syncer.key)
+        {
+            return Ok(());
+        }
+        if inventory.delivered.values().any(is_orphans) {
+            return Ok(());
+        }
+        // The tables may be behind.
+        for resource in &syncer.consent.orders {
+            let copies = cluster.list_metadata(&resource.collection(&inventory.target)).await?;
+            if copies.iter().filter_map(|copy| Stamp::of(copy, resource)).any(|stamp| stamp.names(reference)) {
+                return Ok(());
+            }
+        }
+        self.release(&syncer.related[reference.kind].path(&inventory.target, &reference.name), held).await
+    }
+
+    /// Creates or updates the mirror of a product, given its metadata. An object of the user with its name stays.
+    async fn mirror(&self, kind: usize, listed: &Value, made_for: &Delivered, is_owned: bool) -> Result<(), Failure> {
+        let Pass { syncer, consumer, region, cluster, .. } = self.pass;
+        let (resource, name) = (&syncer.related[kind], field(listed, "name"));
+        let stored = region.related[kind].get(&Key::new(consumer, self.namespace, name));
+        let is_due = (kind > CONFIG_MAPS || self.pass.may_use(&resource.plural))
+            && made_for.order.as_ref().is_some_and(|order| !order.is_deleting && order.uid == made_for.copy.stamp.uid)
+            && stored.as_ref().is_none_or(|own| {
+                own.mirror.as_ref().is_some_and(|(key, from)| *key == syncer.key && *from != origin(listed))
+            });
+        let is_unmarked = !is_owned && label(listed, ROLE).is_none();
+        if !is_due && !is_unmarked {
+            return Ok(());
+        }
+        let path = resource.path(field(listed, "namespace"), name);
+        let product = cluster.get(&path).await?.filter(|own| field(own, "uid") == field(listed, "uid"));
+        let is_private = |own: &Value| {
+            own["type"] == ACCOUNT_TOKEN || !is_owned && NEVER_BY_NAME.iter().any(|never| own["type"] == *never)
+        };
+        let Some(mut product) = product.filter(|own| !is_private(own)) else { return Ok(()) };
+        if is_unmarked {
+            product = cluster.merge(&path, &metadata_patch(&product, json!({"labels": {ROLE: PRODUCT}}))).await?;
+        }
+        if !is_due {
+            return Ok(());
+        }
+        let owner =
+            subject(&syncer.consent.orders[made_for.kind], self.namespace, &made_for.name, &made_for.copy.stamp.uid);
+        match self.write_mirror(kind, product, &owner).await {
+            Err(failure) if matches!(failure.code(), Some(400 | 403 | 413 | 422)) => {
+                let why = format!("its {} {name} cannot be shown here: {failure}", resource.kind);
+                self.warn(&owner, &Condition::unmet("MirrorRefused", &why)).await
+            }
+            written => written,
+        }
+    }
+
+    async fn write_mirror(&self, kind: usize, mut product: Value, owner: &Value) -> Result<(), Failure> {
+        let Pass { syncer, workspace, .. } = self.pass;
+        let (resource, name) = (&syncer.related[kind], field(&product, "name").to_owned());
+        let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
+            .map(|field| carried(&product, field).map(|(key, value)| (key.clone(), value.clone())).collect());
+        labels[MIRROR] = syncer.key.as_str().into();
+        annotations[ORIGIN] = origin(&product).into();
+        let owners = json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["name"], "uid": owner["uid"]}]);
+        let (path, uid) = (resource.path(self.namespace, &name), field(&product, "uid").to_owned());
+        product["metadata"] =
+            json!({"name": name, "labels": labels, "annotations": annotations, "ownerReferences": owners});
+        product.as_object_mut().map(|fields| fields.shift_remove("immutable"));
+        if let Some(stored) = workspace.get(&path).await? {
+            if label(&stored, MIRROR) != Some(&syncer.key) || is_deleting(&stored) {
+                return Ok(());
+            }
+            if hanse_delivery::annotation(&stored, ORIGIN).is_some_and(|from| from.starts_with(&uid)) {
+                product["metadata"]["resourceVersion"] = field(&stored, "resourceVersion").into();
+                return workspace.update(&path, &product).await.map(drop);
+            }
+            // The product was replaced, and may differ in a field that cannot change.
+            workspace.delete_unchanged(&path, &stored).await?;
+        }
+        workspace.create_new(&resource.collection(self.namespace), &product).await.map(drop)
+    }
+
+    async fn remove_mirrors(&self, kind: usize, stays: impl Fn(&str) -> bool) -> Result<(), Failure> {
+        let Pass { syncer, consumer, region, workspace, .. } = self.pass;
+        for (name, stored) in region.related[kind].within(consumer, self.namespace, "") {
+            if stored.mirror.is_some_and(|(key, _)| key == syncer.key) && !stays(&name) {
+                workspace.delete(&syncer.related[kind].path(self.namespace, &name), &stored.uid).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Forces a delivery of each order whose input is missing in the cluster, and of each that yields a cluster.
+    fn enqueue_incomplete(&self, inventory: &Inventory) {
+        let Pass { syncer, consumer, .. } = self.pass;
+        let is_missing = |(name, version): (&String, &String)| {
+            !version.is_empty()
+                && Reference::parse(name).is_some_and(|own| !inventory.related[own.kind].contains_key(&own.name))
+        };
+        for Delivered { kind, name, copy, .. } in inventory.delivered.values().filter(|own| own.order.is_some()) {
+            let yields_cluster = mount::secret_of(&syncer.consent, &syncer.consent.orders[*kind], name).is_some();
+            if yields_cluster || copy.stamp.named.iter().any(is_missing) {
+                let (namespace, name) = (self.namespace.to_owned(), name.clone());
+                syncer.queue.add(consumer, Task::Order { namespace, kind: *kind, name, is_forced: true });
+            }
+        }
+    }
+}
+
+/// The [`ORIGIN`] of a product's mirror.
+fn origin(product: &Value) -> String {
+    format!("{}/{}", field(product, "uid"), field(product, "resourceVersion"))
+}
