@@ -3,7 +3,9 @@
 mod bind;
 mod catalog;
 mod consumers;
+mod delivery;
 mod difference;
+mod from_cluster;
 mod manifests;
 mod objects;
 mod process;
@@ -24,6 +26,7 @@ use crate::workspace_path::resolve;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   hanse api publish -f crds.yaml --export certs --claim secrets,events
+  hanse api publish --from root:clusters:prod-eu --export vms virtualmachines.kubevirt.io
   hanse api catalog
   hanse api bind root:services:certs --accept secrets
   hanse api status
@@ -41,8 +44,8 @@ pub(crate) struct Api {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Offer CustomResourceDefinitions as an export, and show what changes
-    Publish(publish::Publish),
+    /// Offer CustomResourceDefinitions, of files or of a mounted cluster, as an export, and show what changes
+    Publish(Box<publish::Publish>),
     /// List the exports that you may bind, and what their claims would open
     Catalog,
     /// Serve an export in the workspace, or decide about its claims
@@ -69,7 +72,7 @@ impl Api {
             Verb::Publish(publish) => {
                 // Reads the files first: a credential plugin may consume standard input.
                 let manifests = publish.read()?;
-                publish.run(kube, &workspace()?, &manifests)?
+                publish.run(kube, &workspace()?, manifests)?
             }
             Verb::Catalog => catalog::list(kube)?,
             Verb::Bind(bind) => bind.run(kube, &workspace()?)?,

@@ -147,6 +147,11 @@ impl Kube {
         self.send(Method::PUT, path, body)
     }
 
+    /// PATCH with a JSON merge patch.
+    pub(crate) fn merge(&self, path: &str, patch: &Value) -> Result<Value, ClientError> {
+        self.send(Method::PATCH, path, patch)
+    }
+
     /// PUT of an object that was read from a collection, or POST of a new one.
     pub(crate) fn store(&self, collection: &str, object: &Value) -> Result<Value, ClientError> {
         if object["metadata"]["resourceVersion"].is_null() {

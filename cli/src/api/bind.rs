@@ -1,12 +1,18 @@
 //! `hanse api bind`. It accepts no claim unless the user names it.
 
+use std::time::Duration;
+
 use clap::Args;
+use hanse_delivery::annotation;
+use hanse_delivery::plan::Plan;
+use hanse_delivery::record::{CLUSTER, PREFIX};
 use hanse_schema::export::BUILT_IN_EXPORTS;
 use hanse_schema::value::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::catalog::{self, APIS, explained, is_well_named, problems, resource_name};
+use super::delivery;
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
 use crate::output;
@@ -25,6 +31,9 @@ pub(super) struct Bind {
     /// Reject the claims on these resources, or `all`
     #[arg(long, value_delimiter = ',', value_name = "RESOURCES")]
     reject: Vec<String>,
+    /// The cluster in which the objects run, if the export names several [default: the one for the workspace's region]
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
 }
 
 impl Bind {
@@ -72,6 +81,7 @@ impl Bind {
             let why = format!("the binding {name} waits; to give up, delete it with kubectl\n{problems}");
             return Err(ClientError::Refused(why.trim_end().to_owned()));
         }
+        let binding = with_prefix(kube, &collection, binding);
         let shown = if provider.is_some() { &path } else { provider_of(&binding) };
         let first = format!("{shown}:{name} is bound in {workspace}");
         Ok((output::lines(&[vec![first], described(&binding), problems(&binding)].concat()), binding))
@@ -79,12 +89,13 @@ impl Bind {
 
     fn change(&self, kube: &Kube, collection: &str, stored: &Value) -> Result<Value, ClientError> {
         // The default bindings of built-in exports cannot be written.
-        if self.accept.is_empty() && self.reject.is_empty() {
+        if self.accept.is_empty() && self.reject.is_empty() && self.cluster.is_none() {
             return Ok(stored.clone());
         }
         let (mut binding, claims) = (stored.clone(), items(&stored["status"]["exportPermissionClaims"]));
         binding["spec"]["permissionClaims"] =
             self.decisions(claims, items(&stored["spec"]["permissionClaims"]))?.into();
+        self.choose_cluster(&mut binding, Plan::of(stored).is_some())?;
         kube.store(collection, &binding)
     }
 
@@ -96,7 +107,8 @@ impl Bind {
             "reference": {"export": {"path": path, "name": export["name"]}},
             "permissionClaims": self.decisions(items(&export["claims"]), &[])?,
         });
-        let binding = json!({"metadata": {"name": name}, "spec": spec});
+        let mut binding = json!({"metadata": {"name": name}, "spec": spec});
+        self.choose_cluster(&mut binding, export["delivery"].is_object())?;
         let post = |query: &str, advice: &str| match unless(
             "AlreadyExists",
             kube.post(&format!("{collection}{query}"), &binding),
@@ -109,6 +121,17 @@ impl Bind {
         };
         post("?dryRun=All", "look at `hanse api catalog` again")?;
         post("", &format!("delete the binding {name}, which is bound to that one"))
+    }
+
+    fn choose_cluster(&self, binding: &mut Value, has_clusters: bool) -> Result<(), ClientError> {
+        match &self.cluster {
+            Some(_) if !has_clusters => {
+                return Err(ClientError::Refused("the export names no cluster: leave out --cluster".to_owned()));
+            }
+            Some(cluster) => binding["metadata"]["annotations"][CLUSTER] = cluster.as_str().into(),
+            None => {}
+        }
+        Ok(())
     }
 
     fn decisions(&self, claims: &[Value], before: &[Value]) -> Result<Vec<Value>, ClientError> {
@@ -126,6 +149,19 @@ impl Bind {
         }
         Ok(decisions)
     }
+}
+
+/// Waits a moment for the agent of the binding's cluster, which gives it a prefix.
+fn with_prefix(kube: &Kube, collection: &str, mut binding: Value) -> Value {
+    let path = format!("{collection}/{}", text(&binding["metadata"]["name"]));
+    for _ in 0..60 {
+        if annotation(&binding, CLUSTER).is_none() || annotation(&binding, PREFIX).is_some() {
+            break;
+        }
+        std::thread::sleep(Duration::from_millis(50));
+        binding = kube.get(&path).unwrap_or(binding);
+    }
+    binding
 }
 
 const ACCEPTED: &str = "Accepted";
@@ -238,6 +274,7 @@ fn described(binding: &Value) -> Vec<String> {
         .iter()
         .map(|resource| format!("  serves {}", resource_name(resource)))
         .collect();
+    lines.extend(delivery::destination(binding));
     for claim in items(&status["exportPermissionClaims"]) {
         let name = resource_name(claim);
         match decision(binding, claim) {

@@ -1,6 +1,8 @@
 //! `hanse api catalog`, and claims in plain words.
 
+use hanse_delivery::plan::Plan;
 use hanse_schema::value::{items, text};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
@@ -18,6 +20,7 @@ pub(super) fn list(kube: &Kube) -> Result<(String, Value), ClientError> {
         lines.push(format!("{}:{} (region {})", text(&export["path"]), text(&export["name"]), text(&export["region"])));
         lines
             .extend(items(&export["resources"]).iter().map(|resource| format!("  offers {}", resource_name(resource))));
+        lines.extend(Plan::deserialize(&export["delivery"]).iter().flat_map(super::delivery::offered));
         lines.extend(items(&export["claims"]).iter().map(|claim| format!("  asks to {}", explained(claim))));
     }
     if offered.is_empty() {

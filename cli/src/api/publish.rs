@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::catalog::{self, APIS, explained, problems, resource_name};
+use super::from_cluster::{FromCluster, Offer};
 use super::manifests::Manifests;
 use super::{difference, roles};
 use crate::client::ClientError;
@@ -18,7 +19,7 @@ use crate::output;
 #[derive(Debug, Args)]
 pub(super) struct Publish {
     /// A file, a directory or a URL with CustomResourceDefinitions, any APIConversions under their names, and any ClusterRoles that aggregate to view, edit or admin; - for the standard input
-    #[arg(short, long = "filename", required = true, value_name = "PATH")]
+    #[arg(short, long = "filename", required_unless_present = "from", conflicts_with = "from", value_name = "PATH")]
     files: Vec<String>,
     /// Name of the export
     #[arg(long, value_name = "NAME")]
@@ -38,6 +39,8 @@ pub(super) struct Publish {
     /// Show what would change, and write nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    cluster: FromCluster,
 }
 
 impl Publish {
@@ -46,7 +49,7 @@ impl Publish {
         let manifests = Manifests::read(&self.files)?;
         let skipped: Vec<String> = manifests.skipped.iter().map(|what| format!("skipped {what}")).collect();
         drop(write!(std::io::stderr(), "{}", output::lines(&skipped)));
-        if manifests.definitions.is_empty() {
+        if manifests.definitions.is_empty() && self.cluster.from.is_none() {
             return Err(ClientError::Refused(format!("{} holds no CustomResourceDefinition", self.files.join(", "))));
         }
         Ok(manifests)
@@ -56,14 +59,41 @@ impl Publish {
         &self,
         kube: &Kube,
         workspace: &str,
-        manifests: &Manifests,
+        mut manifests: Manifests,
     ) -> Result<(String, Value), ClientError> {
-        let (base, name) = (format!("/clusters/{workspace}{APIS}"), &self.export);
-        let (schemas, exports) = (format!("{base}/v1alpha1/apiresourceschemas"), format!("{base}/v1alpha2/apiexports"));
-        let mut export = stored(kube, &exports, name)?;
+        let exports = format!("/clusters/{workspace}{APIS}/v1alpha2/apiexports");
+        let mut export = stored(kube, &exports, &self.export)?;
         if let Some(other) = &self.identity_of {
             share_identity(&mut export, &stored(kube, &exports, other)?)?;
         }
+        let mut offer = self.cluster.offer(kube, workspace, &mut export, self.prune)?;
+        match &mut offer {
+            Some(offer) if self.cluster.print_consent => {
+                return Ok((format!("{:#}\n", offer.manifests()), offer.manifests()));
+            }
+            Some(_) if self.cluster.withdraw && self.dry_run => {
+                return Ok(("nothing was written\n".to_owned(), export));
+            }
+            Some(offer) if self.cluster.withdraw => {
+                let export = kube.store(&exports, &export)?;
+                return Ok((output::lines(&[offer.withdraw(kube)?]), export));
+            }
+            Some(offer) => manifests.definitions = std::mem::take(&mut offer.definitions),
+            None => {}
+        }
+        self.write(kube, workspace, export, &manifests, offer.as_ref())
+    }
+
+    fn write(
+        &self,
+        kube: &Kube,
+        workspace: &str,
+        mut export: Value,
+        manifests: &Manifests,
+        offer: Option<&Offer>,
+    ) -> Result<(String, Value), ClientError> {
+        let (base, name) = (format!("/clusters/{workspace}{APIS}"), &self.export);
+        let (schemas, exports) = (format!("{base}/v1alpha1/apiresourceschemas"), format!("{base}/v1alpha2/apiexports"));
         let before = export["spec"]["resources"].take();
         let (mut lines, mut resources, mut new) = (Vec::new(), Vec::new(), Vec::new());
         for definition in &manifests.definitions {
@@ -97,15 +127,18 @@ impl Publish {
         lines.extend(
             items(&export["spec"]["permissionClaims"]).iter().map(|claim| format!("asks to {}", explained(claim))),
         );
+        lines.extend(offer.iter().flat_map(|offer| [offer.consequences(), offer.lines.clone()].concat()));
         if self.dry_run {
             return Ok((output::lines(&lines) + "nothing was written\n", export));
         }
+        offer.map(|offer| offer.consent(kube)).transpose()?;
         for (plural, object) in new {
             unless("AlreadyExists", kube.post(&format!("{base}/v1alpha1/{plural}"), &object))?;
         }
         let export = kube.store(&exports, &export)?;
         lines.extend(problems(&export));
         self.allow(kube, workspace)?;
+        lines.extend(offer.map(|offer| offer.await_agent(kube)));
         lines.push(format!("{workspace}:{name} is published; who may bind it (--for) types:"));
         lines.push(format!("  hanse api bind {workspace}:{name}"));
         Ok((output::lines(&lines), export))

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::bind::{ClaimStates, provider_of, reference};
 use super::catalog::{APIS, problems, resource_name};
+use super::delivery;
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped};
 use crate::output;
@@ -97,6 +98,7 @@ fn described(binding: &Value, workspace: &str) -> Vec<String> {
     ] {
         lines.extend((!names.is_empty()).then(|| format!("  {title} {}", names.join(", "))));
     }
+    lines.extend(delivery::destination(binding));
     if !claims.undecided.is_empty() {
         let export = bound_to(binding).map(escaped).join(":");
         lines.push(format!("    to read and decide them: hanse api bind :{export} -w :{workspace}"));
@@ -117,6 +119,7 @@ fn summary(binding: &Value) -> Value {
         "resources": items(&binding["status"]["boundResources"]).iter().map(resource_name).collect::<Value>(),
         "claims": ClaimStates::of(binding),
         "providerWatching": is_watched(binding),
+        "delivery": delivery::summary(binding),
         "conditions": binding["status"]["conditions"],
     })
 }

@@ -1,6 +1,8 @@
 //! `hanse api unbind`. It deletes no object unless the user has confirmed that.
 
 use clap::Args;
+use hanse_delivery::annotation;
+use hanse_delivery::record::{CLUSTER, KEEP, keeps};
 use hanse_schema::export::condition;
 use hanse_schema::value::{items, text};
 use serde::Serialize;
@@ -8,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::bind::{ClaimStates, provider_of};
 use super::catalog::{APIS, resource_name};
-use super::{objects, status};
+use super::{delivery, objects, status};
 use crate::client::ClientError;
-use crate::kube::{Kube, escaped};
+use crate::kube::{Kube, escaped, unless};
 use crate::output;
 
 /// The most objects of one resource that are shown by name.
@@ -26,6 +28,9 @@ pub(super) struct Unbind {
     /// Show what would be deleted, and delete nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
+    /// Leave everything running in the cluster to which the objects were delivered. This needs no agent, and no --yes
+    #[arg(long)]
+    keep: bool,
 }
 
 /// The objects of one bound resource.
@@ -50,15 +55,33 @@ impl Unbind {
         contents.retain(|content| content.count > 0 || content.error.is_some());
         let mut lines = vec![format!("unbinding {name} ({}) from {workspace}", status::export_of(binding))];
         lines.extend(consequences(binding, &all, &contents));
+        let (cluster, namespaces) = (annotation(binding, CLUSTER), delivery::namespaces(binding));
+        match cluster {
+            None if self.keep => {
+                return Err(ClientError::Refused(format!("{name} delivers to no cluster: leave out --keep")));
+            }
+            Some(cluster) if self.keep => lines.push(format!("  leaves everything running in cluster {cluster}")),
+            Some(cluster) if !namespaces.is_empty() => lines.push(format!(
+                "  deletes in cluster {cluster} the namespaces for {}, with all in them; --keep leaves them",
+                namespaces.join(", ")
+            )),
+            _ => {}
+        }
         let report = |is_deleted: bool| json!({"name": name, "objects": contents, "deleted": is_deleted});
         if self.dry_run {
             return Ok((output::lines(&lines) + "nothing was deleted\n", report(false)));
         }
-        if !self.yes && !contents.is_empty() {
+        let is_empty = contents.is_empty() && namespaces.is_empty();
+        if !(self.yes || self.keep || is_empty) {
             let advice = "nothing was deleted: to go ahead, repeat this with --yes";
             return Err(ClientError::Refused(output::lines(&lines) + advice));
         }
-        kube.delete(&format!("{base}{APIS}/v1alpha2/apibindings/{}", escaped(name)))?;
+        let path = format!("{base}{APIS}/v1alpha2/apibindings/{}", escaped(name));
+        // A binding that is being deleted may have been marked for its successor.
+        if self.keep != keeps(binding) && (self.keep || binding["metadata"]["deletionTimestamp"].is_null()) {
+            kube.merge(&path, &json!({"metadata": {"annotations": {KEEP: self.keep.then_some("true")}}}))?;
+        }
+        unless("NotFound", kube.delete(&path))?;
         lines.push(format!(
             "the binding {name} is being deleted; `hanse api status` shows it until its objects are gone"
         ));
@@ -96,7 +119,10 @@ fn consequences(binding: &Value, all: &[Value], contents: &[Content]) -> Vec<Str
         lines.push("  deletes no object".to_owned());
     } else if !waits {
         lines.push("  deletes the objects that only these own".to_owned());
-        lines.extend((held > 0).then(|| format!("  waits until the finalizers of {held} objects are removed")));
+        lines.extend(
+            (held > 0 && annotation(binding, CLUSTER).is_none())
+                .then(|| format!("  waits until the finalizers of {held} objects are removed")),
+        );
     }
     // The server does not say of which binding another one is the successor.
     let succeeds = |other: &&Value| {

@@ -126,7 +126,8 @@ pub(super) async fn once(client: &Client, request: &Request<'_>) -> Result<Respo
     let mut builder = http::Request::builder().method(&request.method).uri(request.path).header(ACCEPT, request.accept);
     let mut body = Vec::new();
     if !request.body.is_null() {
-        builder = builder.header(CONTENT_TYPE, super::JSON);
+        let is_patch = request.method == Method::PATCH;
+        builder = builder.header(CONTENT_TYPE, if is_patch { "application/merge-patch+json" } else { super::JSON });
         body = request.body.to_string().into_bytes();
     }
     transfer(client, builder, body, RESPONSE_BYTES_MAX).await
