@@ -13,6 +13,7 @@ mod budget_regions;
 mod clients;
 mod crash;
 mod crds;
+mod delivery;
 mod door;
 mod drain;
 mod encryption;

@@ -4,75 +4,19 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use hanse_tests::client::{Access, Client, certificates};
+use hanse_tests::client::{Access, Client};
 use hanse_tests::federation::Federation;
 use hanse_tests::needs;
+use hanse_tests::upstream::{Process, Upstream};
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::identity::{reconfigure, until};
 use crate::{WORKSPACES, eventually, runtime, workspace};
-
-/// A process that ends with this value.
-struct Process(Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
-}
-
-/// kube-apiserver with its etcd. Their files are in the federation's directory.
-struct Upstream {
-    /// Of an administrator.
-    access: Access,
-    _processes: [Process; 2],
-}
-
-impl Upstream {
-    /// Starts them with further flags, and waits until they are ready.
-    async fn start(federation: &Federation, flags: &str) -> Result<Self> {
-        let (programs, directory) = (needs::cluster_programs(&["etcd", "kube-apiserver"])?, federation.path());
-        let start = |program: &str, flags: String| {
-            let log = File::create(directory.join(program).with_extension("log"))?;
-            let mut command = Command::new(programs.join(program));
-            command.current_dir(directory).args(flags.split_whitespace()).stdout(Stdio::null()).stderr(log);
-            anyhow::Ok(Process(command.spawn()?))
-        };
-        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
-        fs::write(directory.join("kube.crt"), own.cert.pem())?;
-        fs::write(directory.join("kube.key"), own.signing_key.serialize_pem())?;
-        fs::write(directory.join("kube.csv"), "hush,admin,admin,system:masters\n")?;
-        let (etcd, peer, api) = (federation.spare_address()?, federation.spare_address()?, federation.spare_address()?);
-        let of_etcd = format!(
-            "--data-dir etcd --listen-client-urls http://{etcd} --advertise-client-urls http://{etcd} --listen-peer-urls http://{peer}"
-        );
-        let of_api = format!(
-            "--etcd-servers http://{etcd} --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --secure-port {} \
-             --endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24 --authorization-mode RBAC \
-             --token-auth-file kube.csv --tls-cert-file kube.crt --tls-private-key-file kube.key --feature-gates WatchList=false \
-             --service-account-issuer https://kube.test --service-account-key-file kube.crt \
-             --service-account-signing-key-file kube.key {flags}",
-            api.port()
-        );
-        let processes = [start("etcd", of_etcd)?, start("kube-apiserver", of_api)?];
-        let ca = certificates(own.cert.pem().as_bytes())?;
-        let access = Access { address: api.to_string(), ca, token: Some("hush".to_owned()) };
-        let (admin, end) = (Client::new(access.clone())?, Instant::now() + Duration::from_secs(180));
-        for path in ["/readyz", "/api/v1/namespaces/default"] {
-            while !admin.get(path).await.is_ok_and(|answer| answer.status == 200) {
-                ensure!(Instant::now() < end, "{}", fs::read_to_string(directory.join("kube-apiserver.log"))?);
-                tokio::time::sleep(Duration::from_millis(250)).await;
-            }
-        }
-        Ok(Self { access, _processes: processes })
-    }
-}
 
 fn write_issuers(path: &Path, jwt: &Value) -> Result<()> {
     let file = json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "AuthenticationConfiguration", "jwt": jwt});

@@ -56,6 +56,12 @@ impl Agent {
         bail!("the agent does not say {words:?}:\n{}", fs::read_to_string(&self.log)?)
     }
 
+    /// Its process id.
+    #[must_use]
+    pub fn id(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Sends it a signal.
     ///
     /// # Errors
