@@ -8,6 +8,7 @@
 
 mod access;
 mod definitions;
+mod delivery;
 mod exports;
 mod failover;
 mod growth;
@@ -52,6 +53,9 @@ fn main() -> Result<()> {
     drop(bench);
     for (_, pace) in [("mounts", ""), ("quiet-mounts", "&quiet")].into_iter().filter(|(part, _)| wants(part)) {
         runtime.block_on(mounts::mounts(pace))?;
+    }
+    if wants("delivery") {
+        runtime.block_on(delivery::delivery())?;
     }
     if wants("growth") {
         runtime.block_on(growth::growth())?;
