@@ -82,7 +82,11 @@ impl Consent {
     #[must_use]
     pub fn of(config_map: &Value) -> Option<Self> {
         let consent: Self = serde_json::from_str(config_map["data"][DATA_KEY].as_str()?).ok()?;
-        (config_map["metadata"]["name"] == consent.key()).then_some(consent)
+        let is_map = |value: &Value| value.is_null() || value.is_object();
+        let is_object = |own: &Value| {
+            own["metadata"].is_object() && is_map(&own["metadata"]["labels"]) && is_map(&own["metadata"]["annotations"])
+        };
+        (config_map["metadata"]["name"] == consent.key() && consent.template.iter().all(is_object)).then_some(consent)
     }
 
     /// The export's name in the cluster: a DNS label of at most 43 characters.

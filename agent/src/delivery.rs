@@ -90,3 +90,6 @@ pub(crate) async fn serve(name: &str, cluster: &Cluster, regions: &watch::Sender
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod any_object_test;

@@ -83,7 +83,7 @@ const NAMESPACES: &[Step] = &[
     works("at shop delete namespace shop-web && gone owner get namespace shop-web", &[]),
     // A rename keeps the prefix, and the old name does not get it again.
     works(
-        "hanse ws move :root:kube2 --to :root:tea && shows kube2- hanse api status -w :root:tea && team kube2 eu | grep 'begin with kube2[^-]'",
+        "boat kube2 a && hanse ws move :root:kube2 --to :root:tea && shows 'workspace: root:tea' owner get namespace kube2-default -o yaml && team kube2 eu | grep 'begin with kube2[^-]'",
         &[],
     ),
 ];
@@ -189,7 +189,7 @@ const DELETION: &[Step] = &[
     works("at shop-eu delete net big && ! hanse api unbind -w :root:shop-eu nets", &["deletes in cluster kube the namespaces for default", "--yes"]),
     works("hanse api unbind -w :root:shop-eu nets --yes && gone owner get namespace shopeu-default", &[]),
     fails("hanse api bind -w :root:shop root:provider:boats --cluster other", &["its objects run in kube, and cannot move"]),
-    fails("hanse api bind -w :root:tea root:provider:boats --cluster other", &["the export offers kube"]),
+    fails("hanse api bind -w :root:kube2 root:provider:boats --cluster other", &["the export offers kube"]),
     works("boat a-b stays && boat a doomed && delivered a-b stays && delivered a doomed && at shop create namespace late && boat shop late '{}' -n late && delivered shop late -n late && at shop delete boat late -n late", &[]),
 ];
 

@@ -5,10 +5,10 @@ use hanse_delivery::record::NAMESPACES_MAX;
 use serde_json::{Value, json};
 
 use super::api::{Api, Failure};
-use super::object::{expect, field, is_deleting, labels_below, metadata_patch};
+use super::object::{expect, is_deleting, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::prefix::name_in_cluster;
-use super::summary::{NamespaceSummary, SOURCE, USED_BY};
+use super::summary::{BindingSummary, NamespaceSummary, SOURCE, USED_BY, WORKSPACE};
 use super::syncer::Syncer;
 use super::table::Key;
 use crate::consent::{CONSUMER, TEMPLATE_KINDS, collection};
@@ -27,6 +27,14 @@ struct Owner<'a> {
     namespace: &'a str,
     /// The uid of the binding.
     binding: &'a str,
+    /// The workspace's path.
+    path: &'a str,
+}
+
+impl Owner<'_> {
+    fn has_marked(&self, namespace: &NamespaceSummary) -> bool {
+        namespace.binding.as_deref() == Some(self.binding) && namespace.path == self.path
+    }
 }
 
 /// Checks that an existing namespace of the cluster is this one of this consumer.
@@ -62,7 +70,7 @@ impl Syncer {
         if self.namespaces.get(&Key::new("", "", &name)).is_some_and(|found| self.is_furnished(&found)) {
             return Ok(());
         }
-        let owner = Owner { consumer: DRY_RUNS, namespace: DRY_RUNS, binding: DRY_RUNS };
+        let owner = Owner { consumer: DRY_RUNS, namespace: DRY_RUNS, binding: DRY_RUNS, path: "" };
         self.furnish(&self.cluster, &name, &owner).await.map(drop)
     }
 
@@ -74,6 +82,7 @@ impl Syncer {
         metadata["labels"][CONSUMER] = owner.consumer.into();
         metadata["labels"][&used_by] = owner.binding.into();
         metadata["annotations"][SOURCE] = owner.namespace.into();
+        metadata["annotations"][WORKSPACE] = owner.path.into();
         let stored = match cluster.get(&path).await? {
             Some(stored) => stored,
             // Only with Hanse's own marks: the template's must belong to the apply below, which can remove them again.
@@ -92,7 +101,7 @@ impl Syncer {
                 format!("the cluster is still deleting the namespace {name}"),
             ));
         }
-        if self.is_furnished(&found) && found.binding.as_deref() == Some(owner.binding) {
+        if self.is_furnished(&found) && owner.has_marked(&found) {
             return Ok(found.uid);
         }
         self.bind_role(cluster, name).await?;
@@ -142,7 +151,8 @@ impl Visit<'_> {
         let Pass { syncer, consumer, binding, .. } = self.pass;
         let (name, found) = syncer.own_namespace(consumer, self.namespace)?;
         let is_recorded = binding.record.as_ref()?.delivered.get(self.namespace) == Some(&found.uid);
-        (is_recorded && syncer.is_furnished(&found) && found.binding.as_ref() == Some(&binding.uid)).then_some(name)
+        let owner = Owner { consumer, namespace: self.namespace, binding: &binding.uid, path: &binding.path };
+        (is_recorded && syncer.is_furnished(&found) && owner.has_marked(&found)).then_some(name)
     }
 
     /// Makes the namespace ready for copies, records it in the binding, and returns its name in the cluster. Call it
@@ -163,7 +173,8 @@ impl Visit<'_> {
                 let why = format!("a binding delivers to at most {NAMESPACES_MAX} namespaces: delete one");
                 return Err(Stop::refused("NamespaceRefused", why));
             }
-            let owner = Owner { consumer: pass.consumer, namespace, binding: field(&binding, "uid") };
+            let BindingSummary { uid, path, .. } = BindingSummary::of(&binding);
+            let owner = Owner { consumer: pass.consumer, namespace, binding: &uid, path: &path };
             record.delivered.insert(namespace.to_owned(), pass.syncer.furnish(&pass.cluster, &name, &owner).await?);
             pass.write_record(&binding, &prefix, &record).await?;
             Ok(name)

@@ -60,7 +60,7 @@ impl Pass<'_> {
         if let Some(prefix) = self.syncer.prefix(self.consumer) {
             return Ok(prefix);
         }
-        for stem in stems(&self.binding.workspace, self.consumer) {
+        for stem in stems(self.binding.path.rsplit(':').next().unwrap_or_default(), self.consumer) {
             let begun = self.syncer.namespaces.within("", "", &format!("{stem}-"));
             let is_own = |owner: &Option<(String, String)>| owner.as_ref().is_some_and(|(own, _)| own == self.consumer);
             if begun.iter().all(|(_, namespace)| is_own(&namespace.owner)) && self.claim(&stem).await? {

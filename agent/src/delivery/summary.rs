@@ -23,6 +23,8 @@ pub(super) const INPUTS: &str = "compute.hanse.dev/inputs";
 pub(super) const ORIGIN: &str = "compute.hanse.dev/origin";
 /// Annotation of a namespace in the cluster: its name in the workspace.
 pub(super) const SOURCE: &str = "compute.hanse.dev/namespace";
+/// Annotation of a namespace in the cluster: the path of its workspace, for people.
+pub(super) const WORKSPACE: &str = "compute.hanse.dev/workspace";
 /// A namespace has a label and an annotation with this prefix for each export that uses it. The label holds the uid of
 /// the binding, and the annotation the hash of the template.
 pub(super) const USED_BY: &str = "export.compute.hanse.dev/";
@@ -144,6 +146,8 @@ pub(super) struct NamespaceSummary {
     pub(super) uid: String,
     /// The consumer, and its name for the namespace. `None` for a namespace that Hanse has not made.
     pub(super) owner: Option<(String, String)>,
+    /// As [`WORKSPACE`].
+    pub(super) path: String,
     /// As the label of [`USED_BY`].
     pub(super) binding: Option<String>,
     /// As the annotation of [`USED_BY`].
@@ -157,6 +161,7 @@ impl NamespaceSummary {
         Self {
             uid: field(object, "uid").to_owned(),
             owner: owner.map(|(consumer, name)| (consumer.to_owned(), name.to_owned())),
+            path: annotation(object, WORKSPACE).unwrap_or_default().to_owned(),
             binding: label(object, &used_by).map(str::to_owned),
             template: annotation(object, &used_by).map(str::to_owned),
             is_deleting: is_deleting(object),
@@ -181,8 +186,8 @@ pub(super) struct BindingSummary {
     pub(super) is_serving: bool,
     /// The resources of the accepted claims.
     pub(super) claims: BTreeSet<String>,
-    /// The last segment of the workspace's path.
-    pub(super) workspace: String,
+    /// The workspace's path.
+    pub(super) path: String,
 }
 
 impl BindingSummary {
@@ -204,7 +209,7 @@ impl BindingSummary {
             keeps: record::keeps(object),
             is_serving: !items(&object["status"]["boundResources"]).is_empty(),
             claims: claims.map(|claim| text(&claim["resource"]).to_owned()).collect(),
-            workspace: own("kcp.io/path").unwrap_or_default().rsplit(':').next().unwrap_or_default().to_owned(),
+            path: own("kcp.io/path").unwrap_or_default(),
         }
     }
 }

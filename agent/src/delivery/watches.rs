@@ -120,7 +120,7 @@ async fn of_region(syncer: Arc<Syncer>, region: Arc<Region>, server: String) {
             None => drop(lock(&syncer.homes).remove(&key.consumer)),
         }
         syncer.queue.add(&key.consumer, Task::Bindings);
-        let terms = |own: &BindingSummary| (own.uid.clone(), own.cluster.clone(), own.claims.clone(), own.is_serving);
+        let terms = |own: &BindingSummary| BindingSummary { record: None, prefix: None, ..own.clone() };
         if old.map(terms) != new.map(terms) {
             syncer.queue.add(&key.consumer, Task::Workspace);
         }
