@@ -159,6 +159,11 @@ const BOTH_WAYS: &[Step] = &[
            shows Opaque owner get secret key -n shopeu-default"#,
         &["without the secrets that it names: `hanse api bind --accept secrets` allows them", "NotFound"],
     ),
+    // A duplicate of a mirror is the user's own.
+    works(
+        "at shop get secret made -o json | sed 's/\"name\": \"made\"/\"name\": \"mine\"/; /resourceVersion/d' | at shop create -f - && at shop label secret mine a=b",
+        &[],
+    ),
 ];
 
 const DELETION: &[Step] = &[
@@ -203,7 +208,7 @@ const WHILE_AWAY: &[Step] = &[
         &["Warning: stored, but not checked", "ClusterAway: cluster kube is out of reach"],
     ),
     works(
-        "at shop delete namespace late && at shop delete boat lost --wait=false && hanse ws delete :root:a --timeout 0s",
+        "at shop delete namespace late && object Boat lost | at shop replace -f - && at shop delete boat lost --wait=false && hanse ws delete :root:a --timeout 0s",
         &[],
     ),
     works(
@@ -212,7 +217,7 @@ const WHILE_AWAY: &[Step] = &[
     ),
     // Without its finalizer an object is only absent.
     works(
-        r#"at shop patch boat one --type merge -p '{"metadata": {"finalizers": null}}' && at shop delete boat one"#,
+        r#"at shop delete boat one --wait=false && at shop patch boat one --type merge -p '{"metadata": {"finalizers": null}}'"#,
         &[],
     ),
 ];

@@ -6,7 +6,10 @@ use serde_json::{Map, Value, json};
 pub const FINALIZER: &str = "compute.hanse.dev/delivered";
 /// Annotation: the user who created the order, and who owns the workspace that it yields. Only the daemon sets it.
 pub const ORDERED_BY: &str = "compute.hanse.dev/ordered-by";
-/// Label of a mirror, and of the workspace of an ordered cluster. Its value stands for the export.
+/// Annotation of an order: the inputs that were carried. An input that stands here and is absent was deleted. One that
+/// is only absent may be newer than the backup from which the workspace was restored. Only the agent sets it.
+pub const INPUTS: &str = "compute.hanse.dev/inputs";
+/// Label of a mirror, and of the workspace of an ordered cluster. Only the agent sets it.
 pub const MIRROR: &str = "compute.hanse.dev/mirror";
 /// The condition that says whether an order has arrived in its cluster, and why not.
 pub const DELIVERED: &str = "Delivered";

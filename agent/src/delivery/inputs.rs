@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{MIRROR, carried};
+use hanse_delivery::order::{INPUTS, MIRROR, carried};
 use serde_json::{Value, json};
 
 use super::api::Failure;
@@ -13,7 +13,7 @@ use super::copy::Draft;
 use super::object::{expect, field, label, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::references::Reference;
-use super::summary::{INPUTS, ORIGIN, OrderSummary, Stamp};
+use super::summary::{ORIGIN, OrderSummary, Stamp};
 use super::table::Key;
 
 /// An input in the cluster has a label with this prefix for each export that needs it.

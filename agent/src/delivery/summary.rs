@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{self, DELIVERED, FINALIZER, MIRROR};
+use hanse_delivery::order::{self, DELIVERED, FINALIZER, INPUTS, MIRROR};
 use hanse_delivery::record::{self, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -16,9 +16,6 @@ use crate::kubeconfig::{items, text};
 
 /// Annotation of a copy: its [`Stamp`].
 pub(super) const STAMP: &str = "compute.hanse.dev/order";
-/// Annotation of an order: the inputs that were carried. An input that stands here and is absent was deleted. One that
-/// is only absent may be newer than the backup from which the workspace was restored.
-pub(super) const INPUTS: &str = "compute.hanse.dev/inputs";
 /// Annotation of a mirror or a carried input: the version of its original.
 pub(super) const ORIGIN: &str = "compute.hanse.dev/origin";
 /// Annotation of a namespace in the cluster: its name in the workspace.

@@ -172,7 +172,7 @@ const ATTEMPTS: &[(&str, &str, &str)] = &[
     (
         "forge a mirror of shop's Secret",
         "m create secret generic key && m label secret key compute.hanse.dev/mirror=$(at shop get secret made -o jsonpath='{.metadata.labels.compute\\.hanse\\.dev/mirror}'); sleep 1; m get secrets -o yaml",
-        "labeled",
+        "items",
     ),
     ("create a product", "object Sail main | m create -f -", "read-only"),
     (

@@ -1,7 +1,7 @@
 //! The steps of the write path for orders, mirrors, bindings and the workspaces of ordered clusters.
 
 use hanse_base::id::ClusterId;
-use hanse_delivery::order::{self, MIRROR, ORDERED_BY};
+use hanse_delivery::order::{self, FINALIZER, INPUTS, MIRROR, ORDERED_BY};
 use hanse_delivery::plan::Plan;
 use hanse_schema::export::{bound_export, shown_name};
 use hanse_schema::kind::Subresource;
@@ -24,6 +24,13 @@ fn is_by_agent(context: &Context<'_>) -> bool {
     context.claim.is_some_and(|claim| claim.is_of_agent)
 }
 
+/// Whether a write changes what is delivered. The finalizers and owners of a mirror stay open, so that a deletion can
+/// complete.
+fn is_changed(object: &Value, old: &Value) -> bool {
+    !order::content(object).eq(order::content(old))
+        || ["labels", "annotations"].iter().any(|field| !order::carried(object, field).eq(order::carried(old, field)))
+}
+
 /// Checks a write that has passed admission. `old` is null for a creation.
 ///
 /// # Errors
@@ -40,36 +47,48 @@ pub(crate) async fn complete(
         let is_plain_workspace = context.storage() == WORKSPACES && !object["spec"]["mount"].is_object();
         return if is_plain_workspace { forbidden(object, "an agent creates only mounts") } else { Ok(()) };
     }
-    // The finalizers and owners stay open, so that a deletion can complete.
-    let is_changed = || {
-        !order::content(object).eq(order::content(old))
-            || ["labels", "annotations"]
-                .iter()
-                .any(|field| !order::carried(object, field).eq(order::carried(old, field)))
-    };
     if metadata::label(old, MIRROR).is_some() && context.kind.namespaced {
-        let is_kept = !is_changed() && object["status"] == old["status"] && metadata::label(object, MIRROR).is_some();
+        let is_kept =
+            !is_changed(object, old) && object["status"] == old["status"] && metadata::label(object, MIRROR).is_some();
         return if is_kept { Ok(()) } else { forbidden(object, READ_ONLY) };
+    }
+    // A user's duplicate of a mirror is his own.
+    if let Some(labels) =
+        object.pointer_mut("/metadata/labels").and_then(Value::as_object_mut).filter(|_| context.kind.namespaced)
+    {
+        labels.shift_remove(MIRROR);
     }
     let Some((storage, binding)) = context.kind.bound_as().and_then(|own| Some((own, bindings.holding(own)?))) else {
         return Ok(());
     };
-    let Some(delivery) = Delivery::of(context.services, &context.home.read_local(), binding) else { return Ok(()) };
+    let Some(delivery) = Delivery::of(context.services, &context.home.read_local(), binding) else {
+        warnings.extend(binding.cluster.as_ref().map(|_| "stored, but not delivered: the export is gone".to_owned()));
+        return Ok(());
+    };
     let resource = shown_name(storage);
     if delivery.plan.products.iter().any(|own| own == resource) {
         return forbidden(object, READ_ONLY);
     }
     let is_due = context.subresource != Subresource::Status && !metadata::is_deleting(object);
-    let is_due = is_due && (old.is_null() || is_changed());
+    let is_due = is_due && (old.is_null() || is_changed(object, old));
+    keep_marks(object, old);
     if old.is_null() && delivery.plan.mounts.as_deref() == Some(resource) {
         set_annotation(object, ORDERED_BY, &global_name(context.user, cluster.as_str()));
-    } else {
-        binding::copy_annotation(object, old, ORDERED_BY);
     }
     if is_due && delivery.plan.orders.iter().any(|own| own == resource) {
         Box::pin(dry_run::judge(context, cluster, &delivery, object, warnings)).await?;
     }
     Ok(())
+}
+
+/// Keeps what the server and the agent have put on an order, and what a manifest lacks. A user can remove the finalizer
+/// only from an order that is being deleted.
+fn keep_marks(order: &mut Value, old: &Value) {
+    [ORDERED_BY, INPUTS].into_iter().for_each(|key| binding::copy_annotation(order, old, key));
+    let is_held = |order: &Value| metadata::finalizers(order).any(|own| own == FINALIZER);
+    if is_held(old) && !is_held(order) && !metadata::is_deleting(old) {
+        order["metadata"]["finalizers"] = metadata::finalizers(order).chain([FINALIZER]).collect();
+    }
 }
 
 /// Checks the write of a binding whose `status.apiExportClusterName` is set.
