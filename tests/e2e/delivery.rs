@@ -196,6 +196,11 @@ const DELETION: &[Step] = &[
     fails("hanse api bind -w :root:shop root:provider:boats --cluster other", &["its objects run in kube, and cannot move"]),
     fails("hanse api bind -w :root:kube2 root:provider:boats --cluster other", &["the export offers kube"]),
     works("boat a-b stays && boat a doomed && delivered a-b stays && delivered a doomed && at shop create namespace late && boat shop late '{}' -n late && delivered shop late -n late && at shop delete boat late -n late", &[]),
+    works(
+        r#"boat shop parent && delivered shop parent && owned Secret child shop-default parent '"data": {}' && at shop delete boat parent --cascade=orphan
+           owner get secret child -n shop-default -o jsonpath='{.metadata.name} [{.metadata.ownerReferences}]'"#,
+        &["child []"],
+    ),
 ];
 
 const WHILE_AWAY: &[Step] = &[

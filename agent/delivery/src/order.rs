@@ -9,6 +9,8 @@ pub const ORDERED_BY: &str = "compute.hanse.dev/ordered-by";
 /// Annotation of an order: the inputs that were carried. An input that stands here and is absent was deleted. One that
 /// is only absent may be newer than the backup from which the workspace was restored. Only the agent sets it.
 pub const INPUTS: &str = "compute.hanse.dev/inputs";
+/// Annotation of an order that was deleted with the policy `Orphan`. Its copy is deleted in the same way.
+pub const ORPHANS: &str = "compute.hanse.dev/orphans";
 /// Label of a mirror, and of the workspace of an ordered cluster. Only the agent sets it.
 pub const MIRROR: &str = "compute.hanse.dev/mirror";
 /// The condition that says whether an order has arrived in its cluster, and why not.

@@ -156,7 +156,16 @@ impl Api {
     }
 
     pub(super) async fn delete_with(&self, path: &str, preconditions: &Value) -> Result<(), Failure> {
-        let options = json!({"preconditions": preconditions, "propagationPolicy": "Background"});
+        self.delete_by_policy(path, preconditions, "Background").await
+    }
+
+    pub(super) async fn delete_by_policy(
+        &self,
+        path: &str,
+        preconditions: &Value,
+        policy: &str,
+    ) -> Result<(), Failure> {
+        let options = json!({"preconditions": preconditions, "propagationPolicy": policy});
         match self.exchange(Method::DELETE, path, (JSON, JSON), &options).await {
             Err(Failure::Status(404, _)) => Ok(()),
             deleted => deleted.map(drop),

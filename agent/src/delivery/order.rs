@@ -1,6 +1,7 @@
 //! Delivers one order: applies or deletes its copy, and reports the copy's status back.
 
-use hanse_delivery::order::{Condition, DELIVERED, FINALIZER, MOUNTED, condition, put_condition};
+use hanse_delivery::annotation;
+use hanse_delivery::order::{Condition, DELIVERED, FINALIZER, MOUNTED, ORPHANS, condition, put_condition};
 use serde_json::{Value, json};
 
 use super::api::Failure;
@@ -215,7 +216,11 @@ impl Visit<'_> {
             // The operator may leave a Secret behind. Only its mark lets a later order name it again.
             self.survey(&[(kind, copy)], false).await?;
             let path = pair.resource.path(field(copy, "namespace"), field(copy, "name"));
-            cluster.delete(&path, field(copy, "uid")).await.map_err(Stop::of_cluster)?;
+            let policy = if annotation(order, ORPHANS).is_some() { "Orphan" } else { "Background" };
+            cluster
+                .delete_by_policy(&path, &json!({"uid": field(copy, "uid")}), policy)
+                .await
+                .map_err(Stop::of_cluster)?;
             if cluster.get(&path).await?.is_none() {
                 return Ok(None);
             }

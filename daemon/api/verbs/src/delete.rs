@@ -4,6 +4,7 @@
 //! `foregroundDeletion` or `orphan`.
 
 use bytes::Bytes;
+use hanse_delivery::order;
 use hanse_schema::crd::status;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::types::meta::STATUS;
@@ -169,6 +170,12 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
     options.expect(call, key.name(), &value)?;
     let held = value.pointer("/spec/finalizers").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     let collected = set_collection(&mut value, options.propagation);
+    // The collector removes its finalizer before an agent deletes the copy.
+    if options.propagation == Some(Propagation::Orphan)
+        && metadata::finalizers(&value).any(|own| own == order::FINALIZER)
+    {
+        stored_object::set_annotation(&mut value, order::ORPHANS, "true");
+    }
     if is_crd(call.kind) && !object.deleting() {
         status::begin_deletion(&mut value, &call.now_text());
     }
