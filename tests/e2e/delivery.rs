@@ -164,6 +164,11 @@ const BOTH_WAYS: &[Step] = &[
         "at shop get secret made -o json | sed 's/\"name\": \"made\"/\"name\": \"mine\"/; /resourceVersion/d' | at shop create -f - && at shop label secret mine a=b",
         &[],
     ),
+    works(
+        r#"at shop-eu patch apibinding boats --type json -p '[{"op": "replace", "path": "/spec/permissionClaims/0/selector", "value": {"matchLabels": {"a": "b"}}}]'
+           shows '\"secrets/key\":\"\"' owner get boat in -n shopeu-default -o json && owner get secret key -n shopeu-default"#,
+        &[],
+    ),
 ];
 
 const DELETION: &[Step] = &[

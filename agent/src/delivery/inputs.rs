@@ -28,9 +28,9 @@ impl Visit<'_> {
         let is_current = |reference: &Reference| {
             let own = region.related[reference.kind].get(&Key::new(consumer, self.namespace, &reference.name));
             let version = own.filter(|own| own.mirror.is_none()).map(|own| own.version).unwrap_or_default();
-            let is_recorded = order.inputs.contains(reference) != version.is_empty();
+            let is_hidden = version.is_empty() && !self.pass.sees_all(&syncer.related[reference.kind].plural);
             stamp.named.get(&reference.to_string()) == Some(&version)
-                && (is_recorded || !self.pass.may_use(&syncer.related[reference.kind].plural))
+                && (is_hidden || order.inputs.contains(reference) != version.is_empty())
         };
         order.named.iter().all(is_current) && order.inputs.is_subset(&order.named)
     }
@@ -58,6 +58,7 @@ impl Visit<'_> {
                     named.insert(reference.to_string(), field(&own, "resourceVersion").to_owned());
                     inputs.insert(reference.clone());
                 }
+                None if was_carried && !self.pass.sees_all(&resource.plural) => inputs.extend([reference.clone()]),
                 None if was_carried && let Some(held) = held => {
                     // The record must be as new as the absence: a restore may lie between the two reads.
                     let order = workspace.get(&order_path).await?.unwrap_or_default();

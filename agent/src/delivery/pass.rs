@@ -119,7 +119,12 @@ impl<'a> Pass<'a> {
 
     /// Whether the consumer has accepted the claim on a resource of the core group.
     pub(super) fn may_use(&self, plural: &str) -> bool {
-        self.binding.claims.contains(plural)
+        self.binding.claims.contains_key(plural)
+    }
+
+    /// Whether an object of a resource that the agent does not find is really absent, and not hidden by a selector.
+    pub(super) fn sees_all(&self, plural: &str) -> bool {
+        self.binding.claims.get(plural) == Some(&true)
     }
 
     fn enqueue_namespaces(&self) {

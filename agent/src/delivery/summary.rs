@@ -181,8 +181,8 @@ pub(super) struct BindingSummary {
     pub(super) keeps: bool,
     /// Whether it serves a resource. One that is being deleted does so until its objects are gone.
     pub(super) is_serving: bool,
-    /// The resources of the accepted claims.
-    pub(super) claims: BTreeSet<String>,
+    /// The resources of the accepted claims, each with whether its claim covers all objects.
+    pub(super) claims: BTreeMap<String, bool>,
     /// The workspace's path.
     pub(super) path: String,
 }
@@ -205,7 +205,9 @@ impl BindingSummary {
             is_deleting: is_deleting(object),
             keeps: record::keeps(object),
             is_serving: !items(&object["status"]["boundResources"]).is_empty(),
-            claims: claims.map(|claim| text(&claim["resource"]).to_owned()).collect(),
+            claims: claims
+                .map(|claim| (text(&claim["resource"]).to_owned(), claim["selector"]["matchAll"] == true))
+                .collect(),
             path: own("kcp.io/path").unwrap_or_default(),
         }
     }
