@@ -86,6 +86,10 @@ const NAMESPACES: &[Step] = &[
         "boat kube2 a && hanse ws move :root:kube2 --to :root:tea && shows 'workspace: root:tea' owner get namespace kube2-default -o yaml && team kube2 eu | grep 'begin with kube2[^-]'",
         &[],
     ),
+    works(
+        "owner delete rolebindings --all -n shop-default && boat shop again && delivered shop again && at shop delete boat again",
+        &[],
+    ),
 ];
 
 const BOTH_WAYS: &[Step] = &[

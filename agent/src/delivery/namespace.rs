@@ -155,6 +155,17 @@ impl Visit<'_> {
         (is_recorded && syncer.is_furnished(&found) && owner.has_marked(&found)).then_some(name)
     }
 
+    /// Binds the export's role again, in case its absence is why requests fail.
+    pub(super) async fn restore_rights(&self) {
+        let Pass { syncer, consumer, cluster, .. } = self.pass;
+        if let Some((name, _)) =
+            syncer.own_namespace(consumer, self.namespace).filter(|(_, own)| syncer.is_furnished(own))
+            && let Err(failure) = syncer.bind_role(cluster, &name).await
+        {
+            tracing::debug!("the role in {name} is not bound: {failure}");
+        }
+    }
+
     /// Makes the namespace ready for copies, records it in the binding, and returns its name in the cluster. Call it
     /// only for an order that has the finalizer: that keeps the consumer's namespace until the record is written.
     pub(super) async fn settle(&self) -> Result<String, Stop> {

@@ -196,6 +196,9 @@ impl Visit<'_> {
         for (task, result) in stream::iter(writes).buffer_unordered(ORDERS_MAX).collect::<Vec<_>>().await {
             note(failed, consumer, task, result);
         }
+        if tasks.iter().any(|task| failed.contains(task) && syncer.queue.failures(consumer, task) > 0) {
+            self.restore_rights().await;
+        }
         if let Some((round, delay)) = round
             .filter(|_| !is_news)
             .or(is_news.then_some(0))
