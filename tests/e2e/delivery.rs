@@ -210,6 +210,17 @@ const DELETION: &[Step] = &[
            owner get secret child -n shop-default -o jsonpath='{.metadata.name} [{.metadata.ownerReferences}]'"#,
         &["child []"],
     ),
+    // A successor takes over mirrors, inputs and namespaces.
+    works(
+        r#"team heir eu --accept all && at heir create secret generic key && boat heir a '{"secretName": "key"}' && delivered heir a
+           owned Secret made heir-default a '"stringData": {"a": "1"}' && shows MQ== at heir get secret made -o yaml
+           publish --export ships --identity-of boats boats.sea.example.com --returns sails.sea.example.com
+           hanse api bind -w :root:heir root:provider:ships --accept all; hanse api unbind -w :root:heir boats --yes && gone at heir get apibinding boats
+           owner patch secret made -n heir-default -p '{"stringData": {"a": "2"}}' && shows Mg== at heir get secret made -o yaml &&
+           at heir delete secret key && gone owner get secret key -n heir-default &&
+           hanse api unbind -w :root:heir ships --yes && gone owner get namespace heir-default"#,
+        &[],
+    ),
 ];
 
 const WHILE_AWAY: &[Step] = &[

@@ -4,7 +4,7 @@
 //! that nobody deleted. So the binding records the namespaces that were delivered. A restore takes the record back
 //! together with the namespaces. The daemon turns a recorded namespace that is gone into an explicit order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -32,6 +32,9 @@ pub struct Record {
     /// The namespaces that the consumer has deleted, and that the agent has still to delete.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub deleted: BTreeMap<String, String>,
+    /// The uids of the deleted bindings whose objects and namespaces this one has taken over.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub predecessors: BTreeSet<String>,
 }
 
 impl Record {

@@ -14,7 +14,7 @@ pub(super) const COLLECTION: &str = "/apis/apis.kcp.io/v1alpha2/apibindings";
 
 /// Whether a binding is being deleted, has no objects left, and takes its namespaces along.
 fn has_ended(binding: &BindingSummary) -> bool {
-    binding.is_deleting && !binding.is_serving && !binding.keeps
+    binding.is_deleting && binding.resources.is_empty() && !binding.keeps
 }
 
 impl Pass<'_> {
@@ -36,14 +36,14 @@ impl Pass<'_> {
         let (object, mut record) = self.read_binding(name).await?;
         let (binding, prefix) = (BindingSummary::of(&object), self.claim_prefix().await?);
         for (namespace, uid) in std::mem::take(&mut record.deleted).into_iter().filter(|_| !binding.keeps) {
-            self.leave(&name_in_cluster(&prefix, &namespace)?, |found| found.uid == uid).await?;
+            self.leave(&name_in_cluster(&prefix, &namespace)?, &binding, Some(&uid)).await?;
         }
         if has_ended(&binding) {
             // Also those that are newer than a backup, and that the record lacks.
             let all = format!("/api/v1/namespaces?labelSelector={CONSUMER}%3D{}", self.consumer);
             for namespace in self.cluster.list_metadata(&all).await? {
                 let name = field(&namespace, "name");
-                self.leave(name, |found| found.binding.as_ref() == Some(&binding.uid)).await?;
+                self.leave(name, &binding, None).await?;
             }
             record.delivered.clear();
         }

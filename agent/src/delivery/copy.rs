@@ -6,8 +6,8 @@ use hanse_delivery::order::{carried, content};
 use serde_json::{Value, json};
 
 use super::fields::{self, MANAGER};
-use super::inputs::INPUT_OF;
-use super::object::{expect, field, label, labels_below, owners};
+use super::inputs::is_input;
+use super::object::{expect, field, label, owners};
 use super::pass::Stop;
 use super::references::{NAMED_MAX, Reference, translate_namespaces};
 use super::summary::{OrderSummary, STAMP, Stamp};
@@ -92,13 +92,10 @@ impl Draft<'_> {
         // Another export has brought it up.
         let is_mirrored = || {
             let key = Key::new(self.consumer, field(self.order, "namespace"), &reference.name);
-            let (_, origin) = self.syncer.home(self.consumer)?.related[reference.kind].get(&key)?.mirror?;
+            let origin = self.syncer.home(self.consumer)?.related[reference.kind].get(&key)?.origin?;
             origin.starts_with(field(found, "uid")).then_some(())
         };
-        label(found, ROLE).is_some()
-            || labels_below(found, INPUT_OF).next().is_some()
-            || owners(found).any(is_owner)
-            || is_mirrored().is_some()
+        label(found, ROLE).is_some() || is_input(found) || owners(found).any(is_owner) || is_mirrored().is_some()
     }
 
     /// The fields that the user has written, as the cluster needs them.

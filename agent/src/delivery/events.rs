@@ -99,9 +99,9 @@ impl Visit<'_> {
             return Some(subject(&syncer.consent.orders[delivered.kind], self.namespace, &delivered.name, &order.uid));
         }
         let kind = syncer.related.iter().position(|resource| involved["kind"] == resource.kind)?;
-        let RelatedSummary { uid: own, mirror, .. } =
+        let RelatedSummary { uid: own, origin, .. } =
             region.related[kind].get(&Key::new(consumer, self.namespace, name))?;
-        mirror.filter(|(_, origin)| !uid.is_empty() && origin.starts_with(uid))?;
+        origin.filter(|origin| !uid.is_empty() && origin.starts_with(uid))?;
         Some(subject(&syncer.related[kind], self.namespace, name, &own))
     }
 
@@ -113,7 +113,11 @@ impl Visit<'_> {
         reported: &mut BTreeSet<u64>,
     ) -> Result<(), Failure> {
         let Pass { syncer, cluster, workspace, .. } = self.pass;
-        for orphan in inventory.delivered.values().filter(|own| own.order.is_none() && !own.copy.is_deleting) {
+        for orphan in inventory
+            .delivered
+            .values()
+            .filter(|own| own.order.is_none() && !own.copy.is_deleting && self.pass.serves(own.kind))
+        {
             let (resource, version) = (&syncer.consent.orders[orphan.kind], digest(&orphan.copy.uid.as_str().into()));
             // The tables may be behind.
             let is_new = !before.contains(&version)

@@ -21,13 +21,17 @@ pub(super) const INPUT_OF: &str = "input.compute.hanse.dev/";
 /// The cluster would fill such a Secret with a token of its own.
 pub(super) const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";
 
+pub(super) fn is_input(object: &Value) -> bool {
+    labels_below(object, INPUT_OF).next().is_some()
+}
+
 impl Visit<'_> {
     /// Whether, by the tables, a copy was applied with the present inputs, and its order records them.
     pub(super) fn has_current_inputs(&self, order: &OrderSummary, stamp: &Stamp) -> bool {
         let Pass { syncer, consumer, region, .. } = self.pass;
         let is_current = |reference: &Reference| {
             let own = region.related[reference.kind].get(&Key::new(consumer, self.namespace, &reference.name));
-            let version = own.filter(|own| own.mirror.is_none()).map(|own| own.version).unwrap_or_default();
+            let version = own.filter(|own| own.origin.is_none()).map(|own| own.version).unwrap_or_default();
             let is_hidden = version.is_empty() && !self.pass.sees_all(&syncer.related[reference.kind].plural);
             stamp.named.get(&reference.to_string()) == Some(&version)
                 && (is_hidden || order.inputs.contains(reference) != version.is_empty())
@@ -62,8 +66,8 @@ impl Visit<'_> {
                 None if was_carried && let Some(held) = held => {
                     // The record must be as new as the absence: a restore may lie between the two reads.
                     let order = workspace.get(&order_path).await?.unwrap_or_default();
-                    if annotation(&order, INPUTS) == annotation(draft.order, INPUTS) {
-                        self.release(&path, &held).await?;
+                    if annotation(&order, INPUTS) == annotation(draft.order, INPUTS) && is_input(&held) {
+                        cluster.delete_unchanged(&path, &held).await?;
                     }
                 }
                 _ => {}
@@ -86,7 +90,7 @@ impl Visit<'_> {
         if own["type"] == ACCOUNT_TOKEN {
             return Err(Stop::refused("Refused", format!("the Secret {name} holds the token of a service account")));
         }
-        if held.as_ref().is_some_and(|held| labels_below(held, INPUT_OF).next().is_none()) {
+        if held.as_ref().is_some_and(|held| !is_input(held)) {
             let why = format!(
                 "the cluster has another {} {name}: rename or delete yours",
                 own["kind"].as_str().unwrap_or_default()
@@ -111,15 +115,13 @@ impl Visit<'_> {
 
     /// Deletes an input of this export in the cluster. Only removes the label while another export needs it.
     pub(super) async fn release(&self, path: &str, held: &Value) -> Result<(), Failure> {
-        let Pass { syncer, cluster, .. } = self.pass;
-        let needed_by: Vec<&str> = labels_below(held, INPUT_OF).collect();
-        if needed_by == [&syncer.key] {
+        let Pass { syncer, consumer, binding, cluster, .. } = self.pass;
+        let found = syncer.own_namespace(consumer, self.namespace).map(|(_, found)| found);
+        let others = found.as_ref().map(|found| self.pass.other_exports(found, binding)).unwrap_or_default();
+        if !labels_below(held, INPUT_OF).any(|key| others.contains(&key)) {
             return cluster.delete_unchanged(path, held).await;
         }
-        if needed_by.contains(&&*syncer.key) {
-            let labels = json!({format!("{INPUT_OF}{}", syncer.key): null});
-            cluster.merge(path, &metadata_patch(held, json!({"labels": labels}))).await?;
-        }
-        Ok(())
+        let labels = json!({format!("{INPUT_OF}{}", syncer.key): null});
+        cluster.merge(path, &metadata_patch(held, json!({"labels": labels}))).await.map(drop)
     }
 }

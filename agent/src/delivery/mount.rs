@@ -141,7 +141,7 @@ impl Visit<'_> {
             match self.mounts().await?.into_iter().find(|own| is_same(&own["spec"]["mount"]["ref"], &reference)) {
                 None if !is_deleting(order) => {
                     let annotations = annotation(order, ORDERED_BY).map(|user| json!({OWNER: user}));
-                    let metadata = json!({"name": name, "labels": {MIRROR: syncer.key}, "annotations": annotations});
+                    let metadata = json!({"name": name, "labels": {MIRROR: "true"}, "annotations": annotations});
                     match workspace
                         .create_new(WORKSPACES, &json!({"metadata": metadata, "spec": {"mount": {"ref": reference}}}))
                         .await

@@ -5,7 +5,7 @@ use hanse_delivery::record::NAMESPACES_MAX;
 use serde_json::{Value, json};
 
 use super::api::{Api, Failure};
-use super::object::{expect, is_deleting, labels_below, metadata_patch};
+use super::object::{expect, is_deleting, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::prefix::name_in_cluster;
 use super::summary::{BindingSummary, NamespaceSummary, SOURCE, USED_BY, WORKSPACE};
@@ -195,27 +195,28 @@ impl Visit<'_> {
 }
 
 impl Pass<'_> {
-    /// Deletes a namespace of the consumer in the cluster, if it is the one that the order `is_meant` for. Only leaves
-    /// it if another export uses it.
-    pub(super) async fn leave(&self, name: &str, is_meant: impl Fn(&NamespaceSummary) -> bool) -> Result<(), Failure> {
+    /// Deletes a namespace that a binding has in the cluster. An order for one namespace names its uid. Only leaves it
+    /// if another export uses it.
+    pub(super) async fn leave(&self, name: &str, binding: &BindingSummary, uid: Option<&str>) -> Result<(), Failure> {
         let (path, key) = (format!("{NAMESPACES}/{name}"), &self.syncer.key);
         let Some(stored) = self.cluster.get(&path).await?.filter(|stored| !is_deleting(stored)) else { return Ok(()) };
         let found = NamespaceSummary::of(&stored, key);
-        if found.owner.as_ref().is_none_or(|(own, _)| own != self.consumer)
-            || found.binding.is_none()
-            || !is_meant(&found)
-        {
+        let is_meant = found.owner.as_ref().is_some_and(|(own, _)| own == self.consumer)
+            && found.bindings.values().any(|own| binding.stands_for(own))
+            && uid.is_none_or(|uid| uid == found.uid);
+        if !is_meant {
             return Ok(());
         }
         self.syncer.bind_role(&self.cluster, name).await?;
-        let others: Vec<&str> = labels_below(&stored, USED_BY).filter(|other| other != key).collect();
+        let others = self.other_exports(&found, binding);
         if others.is_empty() {
             tracing::info!("deletes the namespace {name}, as its consumer has ordered");
             return self.cluster.delete_unchanged(&path, &stored).await;
         }
         let shared = others.iter().map(|other| format!(",!{OF_TEMPLATE}{other}")).collect::<Vec<_>>().concat();
         remove_template(&self.cluster, name, &format!("{OF_TEMPLATE}{key}{shared}")).await?;
-        let unused = json!({format!("{USED_BY}{key}"): null});
+        let own = found.bindings.keys().filter(|key| !others.contains(&key.as_str()));
+        let unused: Value = own.map(|key| (format!("{USED_BY}{key}"), Value::Null)).collect();
         self.cluster.merge(&path, &metadata_patch(&stored, json!({"labels": unused, "annotations": unused}))).await?;
         let bindings = collection("rbac.authorization.k8s.io/v1", "rolebindings", name);
         self.cluster.delete_with(&format!("{bindings}/{}", self.syncer.consent.role()), &Value::Null).await

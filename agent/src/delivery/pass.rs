@@ -11,7 +11,7 @@ use super::api::{Api, Failure};
 use super::lock;
 use super::order::Report;
 use super::queue::Task;
-use super::summary::BindingSummary;
+use super::summary::{BindingSummary, NamespaceSummary};
 use super::survey::{FOLLOW_UPS, LAST_ROUND};
 use super::syncer::{Region, Syncer};
 use crate::kubeconfig::items;
@@ -72,6 +72,7 @@ pub(super) struct Visit<'a> {
 pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTreeSet<Task> {
     let Some(mut pass) = Pass::of(syncer, consumer) else {
         lock(&syncer.carried_events).retain(|(own, _), _| own != consumer);
+        lock(&syncer.kubeconfigs).retain(|(own, _), _| own != consumer);
         return BTreeSet::new();
     };
     if !pass.region.is_filled() {
@@ -108,13 +109,25 @@ impl<'a> Pass<'a> {
         let region = syncer.home(consumer)?;
         let own = region.bindings.within(consumer, "", "").into_iter();
         let own = own.filter(|(_, binding)| binding.cluster.as_ref() == Some(&syncer.consent.cluster));
-        let (binding_name, binding) = own.max_by_key(|(_, binding)| binding.is_serving)?;
+        let (binding_name, binding) = own.max_by_key(|(_, binding)| binding.resources.len())?;
         let workspace = region.api.below(&format!("/clusters/{consumer}"));
         Some(Self { syncer, consumer, region, binding_name, binding, cluster: syncer.cluster.clone(), workspace })
     }
 
     pub(super) fn visit(&'a self, namespace: &'a str) -> Visit<'a> {
         Visit { pass: self, namespace, settled: OnceCell::new() }
+    }
+
+    /// Whether the binding serves a kind of the consent. The tables also have the orders of another binding that has
+    /// the same identity.
+    pub(super) fn serves(&self, kind: usize) -> bool {
+        self.binding.resources.contains(&self.syncer.consent.orders[kind].name())
+    }
+
+    /// The keys of the other exports that use a namespace.
+    pub(super) fn other_exports<'b>(&self, namespace: &'b NamespaceSummary, own: &BindingSummary) -> Vec<&'b str> {
+        let others = namespace.bindings.iter().filter(|(key, uid)| **key != self.syncer.key && !own.stands_for(uid));
+        others.map(|(key, _)| key.as_str()).collect()
     }
 
     /// Whether the consumer has accepted the claim on a resource of the core group.
@@ -141,7 +154,7 @@ impl<'a> Pass<'a> {
 impl Visit<'_> {
     fn enqueue_orders(&self) {
         let Pass { syncer, consumer, region, .. } = self.pass;
-        for (kind, table) in region.orders.iter().enumerate() {
+        for (kind, table) in region.orders.iter().enumerate().filter(|(kind, _)| self.pass.serves(*kind)) {
             for (name, _) in table.within(consumer, self.namespace, "") {
                 self.keep_sweeping();
                 if !self.agrees(kind, &name) {
@@ -165,6 +178,7 @@ impl Visit<'_> {
         for &task in tasks {
             // A forced task sorts after the other one of its order, and replaces it.
             if let Task::Order { kind, name, is_forced, .. } = task
+                && self.pass.serves(*kind)
                 && (*is_forced || !self.agrees(*kind, name) && !orders.contains_key(&(*kind, name)))
             {
                 orders.insert((*kind, name), (task, *is_forced));

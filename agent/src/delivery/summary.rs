@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{self, DELIVERED, FINALIZER, INPUTS, MIRROR};
+use hanse_delivery::order::{self, DELIVERED, FINALIZER, INPUTS, MIRROR, MOUNTED};
 use hanse_delivery::record::{self, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::object::{digest, field, finalizers, generation, is_deleting, label};
+use super::object::{digest, field, finalizers, generation, is_deleting, label, labels_below, owners};
 use super::references::{Reference, named};
 use super::{fields, status};
 use crate::consent::{CONSUMER, Consent, Resource};
@@ -39,6 +39,8 @@ pub(super) struct OrderSummary {
     pub(super) status: u64,
     /// The message of the condition `Delivered`, if that is true for the present generation.
     pub(super) arrival: Option<String>,
+    /// Whether the workspace of the cluster that it has yielded could not be created.
+    pub(super) awaits_workspace: bool,
     pub(super) named: BTreeSet<Reference>,
     /// As [`INPUTS`].
     pub(super) inputs: BTreeSet<Reference>,
@@ -62,6 +64,10 @@ impl OrderSummary {
             content: digest(&json!([map(&mut order::content(object)), marks])),
             status: status::fingerprint(object),
             arrival: has_arrived.then(|| text(&delivered["message"]).to_owned()),
+            awaits_workspace: matches!(
+                text(&order::condition(object, MOUNTED)["reason"]),
+                "NameTaken" | "WorkspaceRefused"
+            ),
             named,
             inputs: annotation(object, INPUTS).unwrap_or_default().split(',').filter_map(Reference::parse).collect(),
         }
@@ -122,17 +128,19 @@ impl CopySummary {
 pub(super) struct RelatedSummary {
     pub(super) uid: String,
     pub(super) version: String,
-    /// For a mirror: the key of its export, and its [`ORIGIN`].
-    pub(super) mirror: Option<(String, String)>,
+    /// For a mirror: its [`ORIGIN`].
+    pub(super) origin: Option<String>,
+    /// The uid of its first owner.
+    pub(super) owner: Option<String>,
 }
 
 impl RelatedSummary {
     pub(super) fn of(object: &Value) -> Self {
-        let origin = annotation(object, ORIGIN).unwrap_or_default();
         Self {
             uid: field(object, "uid").to_owned(),
             version: field(object, "resourceVersion").to_owned(),
-            mirror: label(object, MIRROR).map(|export| (export.to_owned(), origin.to_owned())),
+            origin: label(object, MIRROR).map(|_| annotation(object, ORIGIN).unwrap_or_default().to_owned()),
+            owner: owners(object).next().map(str::to_owned),
         }
     }
 }
@@ -147,6 +155,8 @@ pub(super) struct NamespaceSummary {
     pub(super) path: String,
     /// As the label of [`USED_BY`].
     pub(super) binding: Option<String>,
+    /// The same for all exports, by their keys.
+    pub(super) bindings: BTreeMap<String, String>,
     /// As the annotation of [`USED_BY`].
     pub(super) template: Option<String>,
     pub(super) is_deleting: bool,
@@ -155,11 +165,13 @@ pub(super) struct NamespaceSummary {
 impl NamespaceSummary {
     pub(super) fn of(object: &Value, export: &str) -> Self {
         let (owner, used_by) = (label(object, CONSUMER).zip(annotation(object, SOURCE)), format!("{USED_BY}{export}"));
+        let binding_of = |key: &str| Some((key.to_owned(), label(object, &format!("{USED_BY}{key}"))?.to_owned()));
         Self {
             uid: field(object, "uid").to_owned(),
             owner: owner.map(|(consumer, name)| (consumer.to_owned(), name.to_owned())),
             path: annotation(object, WORKSPACE).unwrap_or_default().to_owned(),
             binding: label(object, &used_by).map(str::to_owned),
+            bindings: labels_below(object, USED_BY).filter_map(binding_of).collect(),
             template: annotation(object, &used_by).map(str::to_owned),
             is_deleting: is_deleting(object),
         }
@@ -179,8 +191,8 @@ pub(super) struct BindingSummary {
     pub(super) record: Option<Record>,
     pub(super) is_deleting: bool,
     pub(super) keeps: bool,
-    /// Whether it serves a resource. One that is being deleted does so until its objects are gone.
-    pub(super) is_serving: bool,
+    /// The resources that it serves. One that is being deleted serves each until its objects are gone.
+    pub(super) resources: BTreeSet<String>,
     /// The resources of the accepted claims, each with whether its claim covers all objects.
     pub(super) claims: BTreeMap<String, bool>,
     /// The workspace's path.
@@ -188,6 +200,11 @@ pub(super) struct BindingSummary {
 }
 
 impl BindingSummary {
+    /// Whether it is, or has succeeded, the binding with this uid.
+    pub(super) fn stands_for(&self, uid: &str) -> bool {
+        self.uid == uid || self.record.as_ref().is_some_and(|record| record.predecessors.contains(uid))
+    }
+
     /// `None` for the binding of a restored copy that still has the record and the path of its original.
     pub(super) fn if_current(object: &Value) -> Option<Self> {
         Some(Self::of(object)).filter(|own| own.record.is_some() || annotation(object, record::RECORD).is_none())
@@ -195,6 +212,9 @@ impl BindingSummary {
 
     pub(super) fn of(object: &Value) -> Self {
         let own = |key: &str| annotation(object, key).map(str::to_owned);
+        let name_of = |bound: &Value| {
+            Resource { group: text(&bound["group"]).to_owned(), ..Resource::core(text(&bound["resource"]), "") }.name()
+        };
         let claims = items(&object["status"]["appliedPermissionClaims"]).iter();
         let claims = claims.filter(|claim| text(&claim["group"]).is_empty());
         Self {
@@ -204,7 +224,7 @@ impl BindingSummary {
             record: Record::of(object, annotation(object, "kcp.io/cluster").unwrap_or_default()),
             is_deleting: is_deleting(object),
             keeps: record::keeps(object),
-            is_serving: !items(&object["status"]["boundResources"]).is_empty(),
+            resources: items(&object["status"]["boundResources"]).iter().map(name_of).collect(),
             claims: claims
                 .map(|claim| (text(&claim["resource"]).to_owned(), claim["selector"]["matchAll"] == true))
                 .collect(),

@@ -12,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::api::Failure;
 use super::events::subject;
-use super::inputs::{ACCOUNT_TOKEN, INPUT_OF};
+use super::inputs::{ACCOUNT_TOKEN, INPUT_OF, is_input};
 use super::object::{field, is_deleting, label, labels_below, metadata_patch, owners};
 use super::pass::{Pass, Visit};
 use super::queue::Task;
 use super::references::{CONFIG_MAPS, Reference};
-use super::summary::{CopySummary, ORIGIN, OrderSummary, Stamp};
+use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp};
 use super::table::Key;
 use super::{lock, mount};
 
@@ -86,13 +86,16 @@ impl Visit<'_> {
             return Ok(());
         };
         let (owned, named) = (inventory.owned(), inventory.named());
-        let orders = self.pass.region.orders.iter().flat_map(|table| table.within(consumer, self.namespace, ""));
+        let served = self.pass.region.orders.iter().enumerate().filter(|(kind, _)| self.pass.serves(*kind));
+        let orders: Vec<_> =
+            served.flat_map(|(_, table)| table.within(consumer, self.namespace, "")).map(|(_, own)| own).collect();
         let wanted: BTreeSet<Reference> =
-            orders.filter(|(_, own)| !own.is_deleting).flat_map(|(_, own)| own.named).collect();
+            orders.iter().filter(|own| !own.is_deleting).flat_map(|own| own.named.clone()).collect();
+        let uids: BTreeSet<&str> = orders.iter().map(|own| own.uid.as_str()).collect();
         for (kind, objects) in inventory.related.iter().enumerate() {
             for (name, object) in objects {
                 let reference = Reference { kind, name: name.clone() };
-                if labels_below(object, INPUT_OF).next().is_some() {
+                if is_input(object) {
                     self.release_unnamed(&inventory, &reference, object, &wanted).await?;
                 } else if label(object, ROLE).is_none_or(|role| role == PRODUCT) {
                     let owner = owned.get(field(object, "uid"));
@@ -101,11 +104,11 @@ impl Visit<'_> {
                     }
                 }
             }
-            self.remove_mirrors(kind, |name| {
-                let reference = Reference { kind, name: name.to_owned() };
-                objects.get(name).is_some_and(|own| owners(own).next().is_some() || wanted.contains(&reference))
-            })
-            .await?;
+            // Another export, maybe of another cluster, has the mirrors of other orders.
+            let is_own = |mirror: &RelatedSummary| {
+                kind > CONFIG_MAPS || mirror.owner.as_deref().is_some_and(|uid| uids.contains(uid))
+            };
+            self.remove_mirrors(kind, |name, mirror| is_own(mirror) && !objects.contains_key(name)).await?;
         }
         if is_whole {
             self.enqueue_incomplete(&inventory);
@@ -127,7 +130,8 @@ impl Visit<'_> {
             Some((kind, (field(copy, "name").to_owned(), CopySummary::of(copy, &syncer.consent.orders[kind])?)))
         });
         let delivered = cached.chain(read).map(|(kind, (name, copy))| {
-            let order = region.orders[kind].get(&Key::new(consumer, self.namespace, &name));
+            let order =
+                region.orders[kind].get(&Key::new(consumer, self.namespace, &name)).filter(|_| self.pass.serves(kind));
             (copy.uid.clone(), Delivered { kind, name, copy, order })
         });
         let delivered = delivered.collect();
@@ -173,8 +177,9 @@ impl Visit<'_> {
         let stored = region.related[kind].get(&Key::new(consumer, self.namespace, name));
         let is_due = (kind > CONFIG_MAPS || self.pass.may_use(&resource.plural))
             && made_for.order.as_ref().is_some_and(|order| !order.is_deleting && order.uid == made_for.copy.stamp.uid)
-            && stored.as_ref().is_none_or(|own| {
-                own.mirror.as_ref().is_some_and(|(key, from)| *key == syncer.key && *from != origin(listed))
+            && stored.is_none_or(|own| {
+                own.origin.is_some_and(|from| from != origin(listed))
+                    && (kind > CONFIG_MAPS || own.owner.is_none_or(|uid| uid == made_for.copy.stamp.uid))
             });
         let is_unmarked = !is_owned && label(listed, ROLE).is_none();
         if !is_due && !is_unmarked {
@@ -208,7 +213,7 @@ impl Visit<'_> {
         let (resource, name) = (&syncer.related[kind], field(&product, "name").to_owned());
         let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
             .map(|field| carried(&product, field).map(|(key, value)| (key.clone(), value.clone())).collect());
-        labels[MIRROR] = syncer.key.as_str().into();
+        labels[MIRROR] = "true".into();
         annotations[ORIGIN] = origin(&product).into();
         let owners = json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["name"], "uid": owner["uid"]}]);
         let (path, uid) = (resource.path(self.namespace, &name), field(&product, "uid").to_owned());
@@ -216,7 +221,7 @@ impl Visit<'_> {
             json!({"name": name, "labels": labels, "annotations": annotations, "ownerReferences": owners});
         product.as_object_mut().map(|fields| fields.shift_remove("immutable"));
         if let Some(stored) = workspace.get(&path).await? {
-            if label(&stored, MIRROR) != Some(&syncer.key) || is_deleting(&stored) {
+            if label(&stored, MIRROR).is_none() || is_deleting(&stored) {
                 return Ok(());
             }
             if hanse_delivery::annotation(&stored, ORIGIN).is_some_and(|from| from.starts_with(&uid)) {
@@ -229,29 +234,43 @@ impl Visit<'_> {
         workspace.create_new(&resource.collection(self.namespace), &product).await.map(drop)
     }
 
-    async fn remove_mirrors(&self, kind: usize, stays: impl Fn(&str) -> bool) -> Result<(), Failure> {
+    async fn remove_mirrors(
+        &self,
+        kind: usize,
+        is_stale: impl Fn(&str, &RelatedSummary) -> bool,
+    ) -> Result<(), Failure> {
         let Pass { syncer, consumer, region, workspace, .. } = self.pass;
         for (name, stored) in region.related[kind].within(consumer, self.namespace, "") {
-            if stored.mirror.is_some_and(|(key, _)| key == syncer.key) && !stays(&name) {
+            if stored.origin.is_some() && is_stale(&name, &stored) {
                 workspace.delete(&syncer.related[kind].path(self.namespace, &name), &stored.uid).await?;
             }
         }
         Ok(())
     }
 
-    /// Forces a delivery of each order whose input is missing in the cluster, and of each that yields a cluster.
+    /// Forces a delivery of each order whose input is missing in the cluster, and of each whose cluster is to be mounted.
     fn enqueue_incomplete(&self, inventory: &Inventory) {
         let Pass { syncer, consumer, .. } = self.pass;
+        let listed = |reference: &Reference| inventory.related.get(reference.kind)?.get(&reference.name);
         let is_missing = |(name, version): (&String, &String)| {
-            !version.is_empty()
-                && Reference::parse(name).is_some_and(|own| !inventory.related[own.kind].contains_key(&own.name))
+            let is_marked = |held: &Value| labels_below(held, INPUT_OF).any(|key| key == syncer.key);
+            !version.is_empty() && Reference::parse(name).is_some_and(|own| !listed(&own).is_some_and(is_marked))
         };
-        for Delivered { kind, name, copy, .. } in inventory.delivered.values().filter(|own| own.order.is_some()) {
-            let yields_cluster = mount::secret_of(&syncer.consent, &syncer.consent.orders[*kind], name).is_some();
-            if yields_cluster || copy.stamp.named.iter().any(is_missing) {
+        let place = ((*consumer).to_owned(), self.namespace.to_owned());
+        let (before, mut kubeconfigs) = (lock(&syncer.kubeconfigs).remove(&place).unwrap_or_default(), BTreeSet::new());
+        for Delivered { kind, name, copy, order } in inventory.delivered.values() {
+            let Some(order) = order else { continue };
+            let secret = mount::secret_of(&syncer.consent, &syncer.consent.orders[*kind], name);
+            let kubeconfig = secret.as_ref().and_then(listed).map(origin);
+            let is_to_mount = kubeconfig.as_ref().is_some_and(|own| !before.contains(own) || order.awaits_workspace);
+            kubeconfigs.extend(kubeconfig);
+            if is_to_mount || copy.stamp.named.iter().any(is_missing) {
                 let (namespace, name) = (self.namespace.to_owned(), name.clone());
                 syncer.queue.add(consumer, Task::Order { namespace, kind: *kind, name, is_forced: true });
             }
+        }
+        if !kubeconfigs.is_empty() {
+            lock(&syncer.kubeconfigs).insert(place, kubeconfigs);
         }
     }
 }

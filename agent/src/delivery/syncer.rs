@@ -53,6 +53,8 @@ pub(crate) struct Syncer {
     pub(super) unswept: Mutex<BTreeSet<(String, String)>>,
     /// For each such namespace, hashes of the events that its workspace has got.
     pub(super) carried_events: Mutex<BTreeMap<(String, String), BTreeSet<u64>>>,
+    /// For each such namespace, the versions of the kubeconfigs that its last survey has found.
+    pub(super) kubeconfigs: Mutex<BTreeMap<(String, String), BTreeSet<String>>>,
     pub(super) ordered_clusters: OrderedClusters,
 }
 
@@ -92,6 +94,7 @@ impl Syncer {
             homes: Mutex::default(),
             unswept: Mutex::default(),
             carried_events: Mutex::default(),
+            kubeconfigs: Mutex::default(),
             ordered_clusters: OrderedClusters::default(),
             consent,
         }

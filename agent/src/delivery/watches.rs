@@ -152,7 +152,7 @@ async fn related(syncer: &Syncer, region: &Region, kind: usize) {
     let source = Source::metadata(region.api.below("/clusters/*"), syncer.related[kind].collection(""));
     let changed = |key: &Key, old: Option<&RelatedSummary>, new: Option<&RelatedSummary>| {
         let namespace = key.namespace.clone();
-        if new.or(old).is_some_and(|own| own.mirror.is_none()) {
+        if new.or(old).is_some_and(|own| own.origin.is_none()) {
             syncer.queue.add(&key.consumer, Task::Namespace(namespace.clone()));
         }
         // A mirror returns, and so does one whose name an object of the user has held.

@@ -155,7 +155,9 @@ fn release(changes: &mut Changes<'_>, parties: &mut [Party<'_>], at: usize) {
         if let Some(successor) = parties.iter().position(takes) {
             let entry = parties[at].bound.remove_entry(&storage);
             parties[successor].bound.extend(entry);
-            delivery::binding::hand_over(parties[at].object);
+            if let Ok([own, next]) = parties.get_disjoint_mut([at, successor]) {
+                delivery::binding::hand_over(changes.cluster, own.object, next.object);
+            }
         } else if changes.count(&storage) == 0 {
             parties[at].bound.remove(&storage);
             changes

@@ -66,10 +66,23 @@ pub(crate) fn remaining(changes: &Changes<'_>, binding: &Value) -> Option<String
     Some(format!("the namespaces in cluster {cluster:.63}, which `hanse api unbind --keep` would leave there"))
 }
 
-/// Keeps the namespaces of a binding that is being deleted, because a successor has taken its objects.
-pub(crate) fn hand_over(binding: &mut Value) {
-    if metadata::is_deleting(binding) && metadata::annotation(binding, RECORD).is_some() {
-        set_annotation(binding, KEEP, "true");
+/// Lets the successor of a binding use the same cluster. A binding that is being deleted also passes on its namespaces.
+pub(crate) fn hand_over(cluster: &ClusterId, binding: &mut Value, successor: &mut Value) {
+    let Some(record) = Record::of(binding, cluster.as_str()).filter(|record| !record.is_empty()) else { return };
+    let own = Record::of(successor, cluster.as_str()).filter(|own| !own.is_empty());
+    if own.is_none() {
+        copy_annotation(successor, binding, CLUSTER);
+    }
+    if !metadata::is_deleting(binding) {
+        return;
+    }
+    set_annotation(binding, KEEP, "true");
+    if metadata::annotation(successor, CLUSTER) == metadata::annotation(binding, CLUSTER) {
+        let mut own = own.unwrap_or_else(|| Record { consumer: cluster.to_string(), ..Record::default() });
+        own.delivered.extend(record.delivered);
+        own.deleted.extend(record.deleted);
+        own.predecessors.extend(record.predecessors.into_iter().chain([metadata::uid(binding).to_owned()]));
+        set_annotation(successor, RECORD, &json!(own).to_string());
     }
 }
 
