@@ -4,9 +4,20 @@ use hanse_agent::consent::Resource;
 use hanse_schema::value::{items, text};
 use serde_json::{Map, Value, json};
 
-/// The cluster has validated a status. In a workspace it also holds the agent's conditions, and other generations.
-const LIMITS: [&str; 7] =
-    ["enum", "pattern", "minimum", "minLength", "maxLength", "maxItems", "x-kubernetes-validations"];
+/// The cluster has validated a status, and set its defaults. In a workspace it also holds the agent's conditions, and
+/// other generations.
+const LIMITS: [&str; 10] = [
+    "default",
+    "enum",
+    "pattern",
+    "minimum",
+    "minLength",
+    "maxLength",
+    "maxItems",
+    "x-kubernetes-validations",
+    "x-kubernetes-list-type",
+    "x-kubernetes-list-map-keys",
+];
 const OF_CONDITION: [(&str, &str); 6] = [
     ("type", "string"),
     ("status", "string"),
@@ -83,7 +94,6 @@ fn open_status(root: &mut Value) -> Result<(), String> {
     if conditions["type"] != "array" || conditions["items"]["type"] != "object" {
         return Err(unfit());
     }
-    remove(conditions, &["x-kubernetes-list-type", "x-kubernetes-list-map-keys"]);
     let item = &mut conditions["items"];
     remove(item, &["required"]);
     if item["additionalProperties"].is_null() {
@@ -158,7 +168,7 @@ mod tests {
 
     #[test]
     fn every_status_takes_the_agents_condition_or_is_refused() {
-        let item = json!({"type": "object", "required": ["severity"], "properties": {"type": {"type": "string", "enum": ["Ready"]}}});
+        let item = json!({"type": "object", "required": ["severity"], "properties": {"type": {"type": "string", "enum": ["Ready"], "default": "Ready"}}});
         let strict = json!({"type": "object", "required": ["phase"], "properties": {"conditions": {"type": "array", "maxItems": 1, "items": item}}});
         for status in [json!({}), json!({"status": {"type": "object"}}), json!({"status": strict})] {
             let opened = status_of(status).unwrap();
@@ -166,7 +176,10 @@ mod tests {
                 opened["properties"]["conditions"]["items"]["properties"].as_object().unwrap().len(),
                 OF_CONDITION.len()
             );
-            assert!(!["required", "enum", "maxItems"].iter().any(|word| opened.to_string().contains(word)), "{opened}");
+            assert!(
+                !["required", "enum", "maxItems", "default"].iter().any(|word| opened.to_string().contains(word)),
+                "{opened}"
+            );
         }
         let free = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         assert_eq!(status_of(json!({"status": free})), Ok(free));
