@@ -14,7 +14,7 @@ pub const NAMESPACE: &str = "hanse-exports";
 /// The user as whom an agent reads the consents.
 pub(crate) const READER: &str = "hanse-exports";
 /// The label that says whose a namespace, a prefix or a copy is: the id of the consumer's logical cluster.
-pub(crate) const CONSUMER: &str = "compute.hanse.dev/consumer";
+pub const CONSUMER: &str = "compute.hanse.dev/consumer";
 /// The key of the consent in its ConfigMap.
 const DATA_KEY: &str = "consent.json";
 /// The kinds that a template may hold beside a Namespace: `apiVersion`, kind and plural.
@@ -148,7 +148,8 @@ impl Resource {
     }
 
     /// The path of its objects in a namespace, or in all if that is empty.
-    pub(crate) fn collection(&self, namespace: &str) -> String {
+    #[must_use]
+    pub fn collection(&self, namespace: &str) -> String {
         collection(&self.api_version(), &self.plural, namespace)
     }
 

@@ -262,6 +262,10 @@ const AFTER_RETURN: &[Step] = &[
          gone owner get quota small -n shop-default && owner get quota other -n shop-default && shows '[]' owner get namespace shop-default -o jsonpath='[{.metadata.labels.tier}]'",
         &["~ the consent of root:kube", "gives each namespace ResourceQuota other"],
     ),
+    works(
+        "publish --export boats nets.sea.example.com --prune && at shop delete boat bad && gone owner get boat bad -n shop-default",
+        &["- boats.sea.example.com", "the consent keeps boats.sea.example.com while it has copies"],
+    ),
     works("publish --export boats --withdraw && shows 'no longer offers the cluster kube' hanse api status -w :root:shop && owner get boat good -n shop-default", &[]),
     works("owner get clusterroles,clusterrolebindings,validatingadmissionpolicies -o name | grep -c 'export.boats'; true", &["0"]),
 ];

@@ -6,7 +6,7 @@ mod template;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use hanse_agent::consent::{Consent, Mounts, NAMESPACE, Resource, collection};
+use hanse_agent::consent::{CONSUMER, Consent, Mounts, NAMESPACE, Resource, collection};
 use hanse_delivery::plan::{Destination, PLAN, Plan};
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
@@ -161,6 +161,11 @@ impl FromCluster {
             );
         }
         offer.consent.orders = offer.read_definitions(kube, &plan.orders, true)?;
+        let pruned = stored
+            .orders
+            .iter()
+            .filter(|own| !plan.orders.contains(&own.name()) && !plan.products.contains(&own.name()));
+        pruned.cloned().try_for_each(|resource| offer.keep_while_delivered(kube, resource))?;
         offer.consent.products = offer.read_definitions(kube, &plan.products, false)?;
         plan.actions = self.actions.as_deref().map_or(before.actions.clone(), given);
         let is_unfit = |group: &&String| {
@@ -282,6 +287,20 @@ impl Offer {
             self.definitions.push(crd);
         }
         Ok(resources)
+    }
+
+    /// Leaves a pruned kind in the consent while it has copies. They need their inputs, and their deletion an agent.
+    fn keep_while_delivered(&mut self, kube: &Kube, resource: Resource) -> Result<(), ClientError> {
+        let copies =
+            kube.get(&format!("/clusters/{}{}?limit=1&labelSelector={CONSUMER}", self.from, resource.collection("")));
+        if unless("NotFound", copies).map_or(true, |page| page.is_some_and(|page| !items(&page["items"]).is_empty())) {
+            self.lines.push(format!(
+                "the consent keeps {} while it has copies: publish again when they are gone",
+                resource.name()
+            ));
+            self.consent.orders.push(resource);
+        }
+        Ok(())
     }
 
     /// All objects of the consent, as a `List`.
