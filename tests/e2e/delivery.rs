@@ -268,6 +268,7 @@ const AFTER_RETURN: &[Step] = &[
     ),
     works("publish --export boats --withdraw && shows 'no longer offers the cluster kube' hanse api status -w :root:shop && owner get boat good -n shop-default", &[]),
     works("owner get clusterroles,clusterrolebindings,validatingadmissionpolicies -o name | grep -c 'export.boats'; true", &["0"]),
+    works("at provider delete apiexport nets && publish --export nets --withdraw && ! at provider get apiexport nets", &["is withdrawn"]),
 ];
 
 #[test]

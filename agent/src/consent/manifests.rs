@@ -10,6 +10,8 @@ use super::{CONSUMER, Consent, DATA_KEY, NAMESPACE, READER, Resource, TEMPLATE_K
 
 const RBAC: &str = "rbac.authorization.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
+/// The label by which an owner finds all objects of a consent.
+const OF_CONSENT: &str = "compute.hanse.dev/consent";
 const READ: [&str; 3] = ["get", "list", "watch"];
 
 impl Consent {
@@ -32,14 +34,16 @@ impl Consent {
             "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": NAMESPACE, "name": self.key()},
             "data": {DATA_KEY: format!("{:#}\n", json!(self))},
         });
-        [
+        let mut all = [
             self.policy(),
             vec![in_own],
             granted(None, &name, &user, &self.rules_everywhere()),
             granted(Some(NAMESPACE), &name, &user, &leases),
             vec![("configmaps", config_map)],
         ]
-        .concat()
+        .concat();
+        all.iter_mut().for_each(|(_, object)| object["metadata"]["labels"] = json!({OF_CONSENT: self.key()}));
+        all
     }
 
     fn rules_everywhere(&self) -> Vec<Value> {

@@ -101,6 +101,12 @@ impl FromCluster {
             unless("NotFound", kube.get(&path)).map_err(|error| without_right(error, &from, "read ConfigMaps"))?;
         let stored = stored.as_ref().and_then(Consent::of);
         let mut offer = Offer { from, consent, stored, definitions: Vec::new(), lines: Vec::new() };
+        if self.withdraw && offer.stored.is_none() && offer.consent.cluster.is_empty() {
+            return refused(format!(
+                "the export does not name the cluster {}, which holds no consent for it",
+                offer.from
+            ));
+        }
         let before = plan.clusters.remove(&offer.consent.cluster).unwrap_or_default();
         if !self.withdraw {
             self.describe(kube, &mut offer, &mut plan, prune)?;
@@ -115,6 +121,9 @@ impl FromCluster {
                 return refused(format!("there is no region {unknown}: `kubectl config get-contexts` lists them"));
             }
             plan.clusters.insert(offer.consent.cluster.clone(), Destination { mount: mount.to_owned(), regions });
+        }
+        if is_first && self.withdraw {
+            return Ok(Some(offer));
         }
         if is_first {
             let claims = [items(&export["spec"]["permissionClaims"]).to_vec(), claims(export)].concat();
@@ -133,7 +142,8 @@ impl FromCluster {
                 refused(format!("the export has this cluster as {own}, and bindings name it so"))
             }
             (Some(own), _) => Ok(own.clone()),
-            (None, _) if self.withdraw => refused(format!("the export does not name the cluster {from}")),
+            // Only the consent is left.
+            (None, _) if self.withdraw => Ok(String::new()),
             (None, Some(name)) if name.is_empty() || escaped(name) != *name || name.len() > 63 => {
                 refused("--cluster-name takes up to 63 letters, digits, '-' and '.'".to_owned())
             }
@@ -350,7 +360,11 @@ impl Offer {
             let collection = self.collection(plural, &object);
             let stored = unless("NotFound", kube.get(&format!("{collection}/{}", text(&object["metadata"]["name"]))))?;
             if let Some(stored) = stored {
-                object["metadata"] = stored["metadata"].clone();
+                // Its owner may have labelled it.
+                if plural == "namespaces" {
+                    return Ok(());
+                }
+                object["metadata"]["resourceVersion"] = stored["metadata"]["resourceVersion"].clone();
             }
             match kube.store(&collection, &object) {
                 Err(ClientError::Status { reason, .. }) if reason == "NotFound" && plural.starts_with("validating") => {

@@ -75,7 +75,9 @@ impl Publish {
                 return Ok(("nothing was written\n".to_owned(), export));
             }
             Some(offer) if self.cluster.withdraw => {
-                let export = kube.store(&exports, &export)?;
+                if !export["metadata"]["uid"].is_null() {
+                    export = kube.store(&exports, &export)?;
+                }
                 return Ok((output::lines(&[offer.withdraw(kube)?]), export));
             }
             Some(offer) => manifests.definitions = std::mem::take(&mut offer.definitions),
