@@ -64,7 +64,7 @@ proptest! {
         for path in fields::lost(&object, &other) {
             fields::take_back(&mut object, &other, &path);
         }
-        fields::drop_defaults(&mut object, &other, &Value::Null);
+        fields::written(&object, &other, &other);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hanse_delivery::order::{carried, content};
+use hanse_delivery::order::carried;
 use serde_json::{Value, json};
 
 use super::fields::{self, MANAGER};
@@ -116,8 +116,8 @@ impl Draft<'_> {
             let mapped = self.syncer.own_namespace(self.consumer, name).map(|(mapped, _)| mapped);
             is_shared.then(|| name.to_owned()).or(mapped).or_else(is_own)
         };
-        let mut written: Value = content(self.order).map(|(name, value)| (name.clone(), value.clone())).collect();
-        fields::drop_defaults(&mut written, &self.resource.defaults, self.copy.map_or(&Value::Null, fields::owned));
+        let mut written =
+            fields::written(self.order, &self.resource.defaults, self.copy.map_or(&Value::Null, fields::owned));
         for (name, value) in written.as_object_mut().into_iter().flatten() {
             translate_namespaces(name, value, &translate).map_err(|(path, name)| {
                 let why = "must be a namespace that this workspace has in the cluster, or one that the provider shares";

@@ -1,5 +1,7 @@
 //! Which fields of a copy are the user's: those that the agent applies, and that it still owns.
 
+use hanse_delivery::annotation;
+use hanse_delivery::order::content;
 use serde_json::Value;
 
 use crate::kubeconfig::items;
@@ -20,20 +22,41 @@ pub(super) fn has_rival(copy: &Value) -> bool {
     items(&copy["metadata"]["managedFields"]).iter().any(|entry| entry["manager"] != MANAGER && writes_content(entry))
 }
 
+/// The fields that a user has named in an apply, on the server's side or on the client's, each as a `fieldsV1`. Any other
+/// write makes its manager the owner of the defaults, too.
+fn explicit(order: &Value) -> Vec<Value> {
+    fn as_fields(value: &Value) -> Value {
+        value.as_object().into_iter().flatten().map(|(name, below)| (format!("f:{name}"), as_fields(below))).collect()
+    }
+    let applied = items(&order["metadata"]["managedFields"]).iter().filter(|entry| entry["operation"] == "Apply");
+    let last = annotation(order, "kubectl.kubernetes.io/last-applied-configuration")
+        .and_then(|own| serde_json::from_str(own).ok());
+    applied.map(|entry| entry["fieldsV1"].clone()).chain(last.as_ref().map(as_fields)).collect()
+}
+
 /// Removes the fields that have their default, because the workspace has filled them in. The cluster does the same,
-/// and others may then change them. A field that the agent has once applied stays.
-pub(super) fn drop_defaults(value: &mut Value, schema: &Value, owned: &Value) {
+/// and others may then change them. A field that is in one of the `kept` sets stays.
+fn drop_defaults(value: &mut Value, schema: &Value, kept: &[&Value]) {
     let Some(fields) = value.as_object_mut().filter(|_| !schema.is_null()) else { return };
     fields.retain(|name, value| {
         let schema = schema["properties"].get(name).unwrap_or(&schema["additionalProperties"]);
-        let owned = &owned[format!("f:{name}")];
+        let kept: Vec<&Value> = kept.iter().filter_map(|set| set.get(format!("f:{name}"))).collect();
         let is_default = schema.get("default") == Some(value);
         let was_filled = value.as_object().is_some_and(|fields| !fields.is_empty());
-        drop_defaults(value, schema, owned);
+        drop_defaults(value, schema, &kept);
         // A map may hold only the defaults of its fields.
         let is_default = is_default || was_filled && schema.get("default") == Some(value);
-        !(is_default && owned.is_null())
+        !is_default || !kept.is_empty()
     });
+}
+
+/// The fields of an order that its user has written. Those in `applied`, which the agent has applied before, count.
+pub(super) fn written(order: &Value, defaults: &Value, applied: &Value) -> Value {
+    let mut written: Value = content(order).map(|(name, value)| (name.clone(), value.clone())).collect();
+    if !defaults.is_null() {
+        drop_defaults(&mut written, defaults, &explicit(order).iter().chain([applied]).collect::<Vec<_>>());
+    }
+    written
 }
 
 /// The paths of the fields of `desired` that another manager has changed or removed. A list counts as one field.
@@ -95,9 +118,12 @@ mod tests {
         }}}});
         let applied = |owned: Value| {
             let mut order = json!({"spec": {"replicas": 1, "size": "l", "disk": {"bus": "sata"}, "image": "a"}});
-            drop_defaults(&mut order, &schema, &owned);
+            drop_defaults(&mut order, &schema, &[&owned]);
             order["spec"].take()
         };
+        let last = json!({"kubectl.kubernetes.io/last-applied-configuration": r#"{"spec": {"size": "s"}}"#});
+        let order = json!({"metadata": {"annotations": last}, "spec": {"replicas": 1, "size": "s"}});
+        assert_eq!(written(&order, &schema, &Value::Null), json!({"spec": {"size": "s"}}));
         assert_eq!(applied(json!({"f:spec": {}})), applied(Value::Null));
         assert_eq!(applied(Value::Null), json!({"size": "l", "image": "a"}));
         assert_eq!(applied(json!({"f:spec": {"f:replicas": {}}})), json!({"replicas": 1, "size": "l", "image": "a"}));

@@ -61,7 +61,7 @@ impl OrderSummary {
             is_deleting: is_deleting(object),
             has_finalizer: finalizers(object).any(|own| own == FINALIZER),
             finalizers: finalizers(object).count(),
-            content: digest(&json!([map(&mut order::content(object)), marks])),
+            content: digest(&json!([fields::written(object, &resource.defaults, &Value::Null), marks])),
             status: status::fingerprint(object),
             arrival: has_arrived.then(|| text(&delivered["message"]).to_owned()),
             awaits_workspace: matches!(
