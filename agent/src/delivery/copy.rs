@@ -9,7 +9,7 @@ use super::fields::{self, MANAGER};
 use super::inputs::is_input;
 use super::object::{expect, field, label, owners};
 use super::pass::Stop;
-use super::references::{NAMED_MAX, Reference, translate_namespaces};
+use super::references::{NAMED_MAX, Reference, rename_namespace, translate_namespaces};
 use super::summary::{OrderSummary, STAMP, Stamp};
 use super::survey::ROLE;
 use super::syncer::Syncer;
@@ -157,9 +157,11 @@ impl Draft<'_> {
     pub(super) fn taken_back(&self) -> Option<Value> {
         let (copy, mut order) = (self.copy?, self.order.clone());
         self.stamp().ok()?.filter(|stamp| stamp.content == self.summary.content && stamp.uid == self.summary.uid)?;
+        let mut shown = copy.clone();
+        rename_namespace(&mut shown, self.target, field(self.order, "namespace"));
         fields::lost(&self.content().ok()?, fields::owned(copy))
             .iter()
-            .for_each(|path| fields::take_back(&mut order, copy, path));
+            .for_each(|path| fields::take_back(&mut order, &shown, path));
         (order != *self.order).then_some(order)
     }
 }

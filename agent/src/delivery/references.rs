@@ -106,6 +106,11 @@ pub(super) fn translate_namespaces(
     }
 }
 
+/// Gives each field that names one namespace another.
+pub(super) fn rename_namespace(value: &mut Value, from: &str, to: &str) {
+    drop(translate_namespaces("", value, &|name| Some(if name == from { to } else { name }.to_owned())));
+}
+
 fn names_namespace(field: &str) -> bool {
     let field = field.strip_suffix('s').unwrap_or(field);
     let field = field.strip_suffix("Name").unwrap_or(field);
