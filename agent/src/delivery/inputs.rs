@@ -45,7 +45,7 @@ impl Visit<'_> {
         draft: &Draft<'_>,
     ) -> Result<(BTreeMap<String, String>, Option<Value>), Stop> {
         let Pass { syncer, cluster, workspace, .. } = self.pass;
-        let (mut named, mut inputs) = (BTreeMap::new(), BTreeSet::new());
+        let (mut named, mut inputs, mut due) = (BTreeMap::new(), BTreeSet::new(), Vec::new());
         let order_path = draft.resource.path(self.namespace, field(draft.order, "name"));
         for reference in &draft.summary.named {
             let (resource, was_carried) = (&syncer.related[reference.kind], draft.summary.inputs.contains(reference));
@@ -58,9 +58,9 @@ impl Visit<'_> {
             let held = cluster.get(&path).await?;
             match workspace.get(&resource.path(self.namespace, &reference.name)).await? {
                 Some(own) if label(&own, MIRROR).is_none() => {
-                    self.carry(&path, &own, held).await?;
                     named.insert(reference.to_string(), field(&own, "resourceVersion").to_owned());
                     inputs.insert(reference.clone());
+                    due.push((path, own, held));
                 }
                 None if was_carried && !self.pass.sees_all(&resource.plural) => inputs.extend([reference.clone()]),
                 None if was_carried && let Some(held) = held => {
@@ -73,13 +73,16 @@ impl Visit<'_> {
                 _ => {}
             }
         }
-        if inputs == draft.summary.inputs {
-            return Ok((named, None));
-        }
         let list =
             Some(inputs.iter().map(Reference::to_string).collect::<Vec<_>>().join(",")).filter(|list| !list.is_empty());
         let patch = metadata_patch(draft.order, json!({"annotations": {INPUTS: list}}));
-        Ok((named, Some(workspace.merge(&order_path, &patch).await?)))
+        let recorded =
+            if inputs == draft.summary.inputs { None } else { Some(workspace.merge(&order_path, &patch).await?) };
+        // Nothing is asked of the region from here to the copy, so its loss leaves no input without a copy.
+        for (path, own, held) in due {
+            self.carry(&path, &own, held).await?;
+        }
+        Ok((named, recorded))
     }
 
     /// Applies an input, unless the cluster has something else under its name.

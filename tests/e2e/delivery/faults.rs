@@ -185,14 +185,14 @@ impl Scene {
         self.rig.federation.ready(daemon).await
     }
 
-    /// Takes the deletions of the export's user from the audit log, each as `<namespace>/<name>/`.
+    /// Takes the deletions of the export's user from the audit log, each as `<namespace>/<name>/<resource>`.
     fn deletions(&self, read: &mut usize) -> Result<Vec<String>> {
         let log = fs::read_to_string(self.rig.federation.path().join("kube.audit"))?;
         let new = log.lines().skip(std::mem::replace(read, log.lines().count()));
         let events = new.filter_map(|line| serde_json::from_str::<Value>(line).ok());
         let own = events.filter(|event| text(&event["impersonatedUser"]["username"]).starts_with("hanse-export:"));
         Ok(own
-            .map(|event| format!("{}/{}/", text(&event["objectRef"]["namespace"]), text(&event["objectRef"]["name"])))
+            .map(|event| ["namespace", "name", "resource"].map(|part| text(&event["objectRef"][part])).join("/"))
             .collect())
     }
 }
