@@ -19,7 +19,13 @@ use crate::output;
 #[derive(Debug, Args)]
 pub(super) struct Publish {
     /// A file, a directory or a URL with CustomResourceDefinitions, any APIConversions under their names, and any ClusterRoles that aggregate to view, edit or admin; - for the standard input
-    #[arg(short, long = "filename", required_unless_present = "from", conflicts_with = "from", value_name = "PATH")]
+    #[arg(
+        short,
+        long = "filename",
+        required_unless_present = "FromCluster",
+        conflicts_with = "from",
+        value_name = "PATH"
+    )]
     files: Vec<String>,
     /// Name of the export
     #[arg(long, value_name = "NAME")]
