@@ -121,7 +121,7 @@ pub fn check_binding(rights: &Rights<'_>, write: &Action<'_>, object: &Value, ol
 }
 
 /// A claim covers all namespaces and the status. A provider's writes of roles and of APIBindings pass no check of
-/// escalation, so no permission equals a claim on them.
+/// escalation, so no permission equals a claim on them, except one that only reads roles.
 fn holds_claim(rights: &Rights<'_>, claim: &PermissionClaim<'_>) -> bool {
     let (group, resource) = claim.resource;
     let has_status = claimable(claim.resource).is_none_or(|kind| kind.subresources.contains(&Subresource::Status));
@@ -131,7 +131,8 @@ fn holds_claim(rights: &Rights<'_>, claim: &PermissionClaim<'_>) -> bool {
         rights.grant(&action) && (!writes_status || rights.grant(&Action { subresource: "status", ..action }))
     };
     let is_claimed = |verb: &&str| claim.verbs().any(|own| own == "*" || own == *verb);
-    ![RBAC, GROUP].contains(&group) && object_verbs().filter(is_claimed).all(holds)
+    let only_reads = claim.verbs().all(|verb| matches!(verb, "get" | "list" | "watch"));
+    group != GROUP && (group != RBAC || only_reads) && object_verbs().filter(is_claimed).all(holds)
 }
 
 fn holds(rights: &Rights<'_>, namespace: &str, desired: &[Rule]) -> Result<(), String> {
