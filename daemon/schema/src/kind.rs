@@ -206,6 +206,12 @@ impl Kind {
         self.verbs == READ_VERBS && self.bound_as().is_some()
     }
 
+    /// Whether this is an exported kind in one of Kubernetes' own groups of workloads, such as Deployment.
+    #[must_use]
+    pub fn is_workload(&self) -> bool {
+        self.bound_as().is_some() && (crate::patch::strategic::by_name::covers(self) || self.group == "metrics.k8s.io")
+    }
+
     /// Whether this is a review kind, whose objects are evaluated immediately and never stored.
     #[must_use]
     pub fn is_review(&self) -> bool {

@@ -14,6 +14,7 @@ mod mount;
 mod people;
 mod rbac;
 mod review;
+pub mod workload;
 
 use std::sync::{Arc, LazyLock};
 

@@ -6,6 +6,7 @@ pub(crate) mod binding_cells;
 pub(crate) mod policy_cells;
 pub(crate) mod quota_cells;
 pub(crate) mod request_cells;
+pub(crate) mod workload_cells;
 
 use serde_json::{Map, Value};
 

@@ -7,7 +7,7 @@ use crate::kind::{
     Cell, Column, ConversionWebhook, Custom, CustomVersion, Kind, Scale, SchemaText, Selectable, SelectableField,
     Shape, Subresource, Text,
 };
-use crate::kinds::{ALL_VERBS, NO_RULES};
+use crate::kinds::{ALL_VERBS, NO_RULES, workload};
 
 impl Crd {
     /// Returns the kinds of the served versions, in the CRD's order. They have no short names or categories: only
@@ -35,7 +35,13 @@ impl Crd {
                 rules: Arc::clone(&self.rules),
                 bound_as: self.bound_as.clone(),
             };
-            let kind = self.kind(version, Shape::Structural(Arc::new(custom)));
+            let mut kind = self.kind(version, Shape::Structural(Arc::new(custom)));
+            // A single column is the default one.
+            if let Some(columns) =
+                workload::columns(&kind.group, &kind.kind).filter(|_| kind.is_workload() && version.columns.len() <= 1)
+            {
+                (kind.columns, kind.unconditional_update) = (columns, true);
+            }
             Arc::new(if self.is_cached { kind.read_only() } else { kind })
         };
         served.map(kind).collect()

@@ -3,7 +3,7 @@
 //! The rules and messages are those of apimachinery's `util/strategicpatch` on the server: `$patch: replace | delete | merge`,
 //! `$retainKeys`, `$setElementOrder/<list>`, `$deleteFromPrimitiveList/<list>`.
 
-pub(super) mod by_name;
+pub(crate) mod by_name;
 mod order;
 
 use serde_json::{Map, Value};
