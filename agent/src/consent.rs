@@ -4,10 +4,14 @@
 //! user, whose name no daemon can make it send for anybody else.
 
 mod manifests;
+mod workloads;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+
+pub(crate) use manifests::RBAC;
+pub(crate) use workloads::{ACCOUNT_RIGHTS, POD_SUBRESOURCES};
 
 /// The namespace of consents, prefixes and leases.
 pub const NAMESPACE: &str = "hanse-exports";
@@ -15,6 +19,9 @@ pub const NAMESPACE: &str = "hanse-exports";
 pub(crate) const READER: &str = "hanse-exports";
 /// The label that says whose a namespace, a prefix or a copy is: the id of the consumer's logical cluster.
 pub const CONSUMER: &str = "compute.hanse.dev/consumer";
+/// A namespace has a label and an annotation with this prefix for each export that uses it. The label holds the uid of
+/// the binding, and the annotation the hash of the template.
+pub(crate) const USED_BY: &str = "export.compute.hanse.dev/";
 /// The key of the consent in its ConfigMap.
 const DATA_KEY: &str = "consent.json";
 /// The kinds that a template may hold beside a Namespace: `apiVersion`, kind and plural.
@@ -36,6 +43,9 @@ pub struct Consent {
     pub orders: Vec<Resource>,
     /// The resources that the operator makes, and that go up read-only.
     pub products: Vec<Resource>,
+    /// The resources that consumers ask of the cluster, such as pods. Only an export of workloads has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub asked: Vec<Resource>,
     /// The API groups whose requests pass through.
     pub actions: Vec<String>,
     /// The namespaces of the cluster that an order may name beside the consumer's own; `*` for all.

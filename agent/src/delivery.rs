@@ -12,9 +12,13 @@
 //!
 //! Reading order: pure functions in `object`, `references`, `fields`, `status` and `tenant_kubeconfig`; `api`, `table`,
 //! `summary`, `regions`, `queue`, `lease`; `syncer` with `watches`; `pass` with `prefix`, `namespace`, `binding`, `copy`,
-//! `order`, `inputs`, `survey`, `events` and `mount`; `errand`.
+//! `order`, `inputs`, `survey`, `events` and `mount`; `errand`. Only for workloads: `workload`, `assigned`, `trial`,
+//! `accounts`, `ask` and `moving`.
 
+mod accounts;
 mod api;
+pub(crate) mod ask;
+mod assigned;
 mod binding;
 mod copy;
 pub(crate) mod errand;
@@ -23,6 +27,7 @@ mod fields;
 mod inputs;
 mod lease;
 mod mount;
+mod moving;
 mod namespace;
 mod object;
 mod order;
@@ -37,7 +42,9 @@ mod survey;
 mod syncer;
 mod table;
 mod tenant_kubeconfig;
+mod trial;
 mod watches;
+mod workload;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,7 @@
 //! Serves a data connection: forwards each request to its cluster, impersonating the user that the daemon names.
 
+mod asking;
+
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +23,7 @@ use hyper::service::service_fn;
 use hyper::upgrade::{self, Upgraded};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kube_client::client::Body;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use crate::cluster::{Cluster, Clusters, PREFIX, said};
@@ -46,6 +48,8 @@ enum Refusal {
     Undecided(String),
     /// An action names no object that was delivered for its consumer.
     NotDelivered,
+    /// A request for pods or the like cannot go to the cluster as it is.
+    Unfit(String),
 }
 
 pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
@@ -117,7 +121,21 @@ async fn run_errand(
     match &errand.purpose {
         Purpose::DryRun { resource } => {
             let verdict = assignment.dry_run(resource, &body).await.map_err(Refusal::Undecided)?;
-            Ok(Response::new(Body::from(json!(verdict).to_string().into_bytes()).boxed_unsync()))
+            Ok(json_response(StatusCode::OK, &json!(verdict)))
+        }
+        Purpose::Decode { resource, namespace, replaced } => {
+            let verdict = assignment.decode(resource, (namespace, replaced.as_deref()), body).await;
+            Ok(json_response(StatusCode::OK, &json!(verdict.map_err(Refusal::Undecided)?)))
+        }
+        Purpose::Ask => {
+            let unfit = || {
+                Refusal::Unfit(
+                    "a workspace only reads this kind. It can create, patch and delete pods, but not replace them"
+                        .to_owned(),
+                )
+            };
+            asking::respond(cluster, assignment.question(&head.method, head.uri.path()).ok_or_else(unfit)?, head, body)
+                .await
         }
         Purpose::Action => {
             let action =
@@ -199,6 +217,7 @@ fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
         Refusal::Undecided(why) => {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} gave no verdict: {why}"))
         }
+        Refusal::Unfit(why) => (StatusCode::BAD_REQUEST, "BadRequest", format!("not for cluster {cluster}: {why}")),
         Refusal::NotDelivered => {
             (StatusCode::NOT_FOUND, "NotFound", format!("the object has not been delivered to cluster {cluster}"))
         }
@@ -214,7 +233,11 @@ fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
     let status = json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "message": message, "reason": reason, "code": code.as_u16(),
     });
-    let mut answer = Response::new(Body::from(status.to_string().into_bytes()).boxed_unsync());
+    json_response(code, &status)
+}
+
+fn json_response(code: StatusCode, body: &Value) -> Response<ResponseBody> {
+    let mut answer = Response::new(Body::from(body.to_string().into_bytes()).boxed_unsync());
     *answer.status_mut() = code;
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     answer

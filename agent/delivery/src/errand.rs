@@ -29,6 +29,17 @@ pub enum Purpose {
         /// `<plural>.<group>`.
         resource: String,
     },
+    /// Has the cluster decode the protobuf in the body, which has no metadata but a name. The response is a [`Verdict`].
+    Decode {
+        /// `<plural>.<group>`.
+        resource: String,
+        /// As the workspace names it.
+        namespace: String,
+        /// The name of the object that it is to replace.
+        replaced: Option<String>,
+    },
+    /// Serves a request for pods or the like from the consumer's namespaces in the cluster.
+    Ask,
     /// Passes the request to the cluster, in the consumer's namespace there.
     Action,
     /// Passes the request to the cluster that an order has yielded.
@@ -68,4 +79,6 @@ pub struct Verdict {
     pub causes: Vec<Value>,
     /// Texts for `Warning` headers.
     pub warnings: Vec<String>,
+    /// For a workload: its fields with the cluster's defaults, without metadata and status.
+    pub content: Option<Value>,
 }

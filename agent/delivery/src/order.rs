@@ -11,6 +11,10 @@ pub const ORDERED_BY: &str = "compute.hanse.dev/ordered-by";
 pub const INPUTS: &str = "compute.hanse.dev/inputs";
 /// Annotation of an order that was deleted with the policy `Orphan`. Its copy is deleted in the same way.
 pub const ORPHANS: &str = "compute.hanse.dev/orphans";
+/// Annotation of a workload: the fields that its cluster has assigned, as JSON. Only the agent sets it.
+pub const ASSIGNED: &str = "compute.hanse.dev/assigned";
+/// The annotation in which a cluster counts the rollouts of a Deployment. It comes back, and does not go down.
+pub const REVISION: &str = "deployment.kubernetes.io/revision";
 /// Label of a mirror, and of the workspace of an ordered cluster. Only the agent sets it.
 pub const MIRROR: &str = "compute.hanse.dev/mirror";
 /// The condition that says whether an order has arrived in its cluster, and why not.
@@ -92,7 +96,9 @@ pub fn carried<'a>(order: &'a Value, field: &str) -> impl Iterator<Item = (&'a S
     let stays = |key: &str| {
         let domain = key.split_once('/').map_or("", |(domain, _)| domain);
         let is_within = |own: &str| domain.strip_suffix(own).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-        is_within("hanse.dev") || is_within("kcp.io") || key == "kubectl.kubernetes.io/last-applied-configuration"
+        is_within("hanse.dev")
+            || is_within("kcp.io")
+            || [REVISION, "kubectl.kubernetes.io/last-applied-configuration"].contains(&key)
     };
     order["metadata"][field].as_object().into_iter().flatten().filter(move |(key, _)| !stays(key))
 }

@@ -20,6 +20,9 @@ pub struct Plan {
     pub products: Vec<String>,
     /// The API groups whose requests pass through to the cluster.
     pub actions: Vec<String>,
+    /// The resources that are asked of the cluster and never stored, such as pods. Only an export of workloads has any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub asked: Vec<String>,
     /// The resource whose objects yield a kubeconfig, and appear as mounted workspaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mounts: Option<String>,
@@ -48,6 +51,12 @@ impl Plan {
         let named = self.clusters.iter().find(|(_, cluster)| cluster.regions.iter().any(|own| own == region));
         let any = || self.clusters.iter().find(|(_, cluster)| cluster.regions.is_empty());
         named.or_else(any).map(|(name, _)| name.as_str())
+    }
+
+    /// Whether the orders are Kubernetes' own workload kinds.
+    #[must_use]
+    pub fn has_workloads(&self) -> bool {
+        !self.asked.is_empty()
     }
 
     /// The names of the clusters, for a message.

@@ -9,12 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// The name of the binding's cluster in the export's plan. The consumer may set it until the first delivery.
+/// The name of the binding's cluster in the export's plan. The consumer may set it.
 pub const CLUSTER: &str = "compute.hanse.dev/cluster";
 /// The beginning of the consumer's namespaces in that cluster. Only the agent sets it.
 pub const PREFIX: &str = "compute.hanse.dev/prefix";
 /// The [`Record`]. Only the agent sets it. A binding that is being deleted stays until the agent has emptied it.
 pub const RECORD: &str = "compute.hanse.dev/namespaces";
+/// The [`Leaving`] of a binding that moves to another cluster.
+pub const LEAVING: &str = "compute.hanse.dev/leaving";
 /// With the value `true`, the deletion of the binding deletes nothing in the cluster.
 pub const KEEP: &str = "compute.hanse.dev/keep";
 /// The most namespaces that one binding delivers to.
@@ -49,6 +51,26 @@ impl Record {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.delivered.is_empty() && self.deleted.is_empty()
+    }
+}
+
+/// The cluster that a binding has had before, while its copies still run there.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Leaving {
+    /// Its name in the plan.
+    pub cluster: String,
+    /// The binding's record of that cluster.
+    pub record: Record,
+    /// Whether the new cluster is ready. This orders the deletion of the old namespaces.
+    pub is_released: bool,
+}
+
+impl Leaving {
+    /// Reads the annotation of a binding.
+    #[must_use]
+    pub fn any(binding: &Value) -> Option<Self> {
+        serde_json::from_str(crate::annotation(binding, LEAVING)?).ok()
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{CONSUMER, Consent, DATA_KEY, NAMESPACE, READER, Resource, TEMPLATE_KINDS};
 
-const RBAC: &str = "rbac.authorization.k8s.io";
+pub(crate) const RBAC: &str = "rbac.authorization.k8s.io";
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
 /// The label by which an owner finds all objects of a consent.
 const OF_CONSENT: &str = "compute.hanse.dev/consent";
@@ -72,30 +72,32 @@ impl Consent {
         rules.extend(
             self.actions.iter().map(|group| rule(group, &["*"], &["get", "create", "update", "patch", "delete"])),
         );
+        if self.has_workloads() {
+            rules.extend(self.rules_for_workloads());
+        }
         rules
     }
 
     fn policy(&self) -> Vec<(&'static str, Value)> {
         let (name, user) = (format!("hanse-export-{}", self.key()), json!(self.user()));
-        let creations = |group: &str, resource: &str| json!({"apiGroups": [group], "apiVersions": ["*"], "operations": ["CREATE"], "resources": [resource]});
+        let writes = |group: &str, resource: &str, operations: &[&str]| json!({"apiGroups": [group], "apiVersions": ["*"], "operations": operations, "resources": [resource]});
+        let of_accounts = "object.roleRef.kind == 'Role' && object.subjects.all(s, s.kind == 'ServiceAccount' && s.namespace == request.namespace)";
         let has_consumer = |of: &str| format!("has({of}.metadata.labels) && '{CONSUMER}' in {of}.metadata.labels");
         let is_own = format!(
-            "request.resource.resource == 'namespaces' ? {} : {} && object.subjects.all(s, s.kind == 'User' && s.name == {user})",
+            "request.resource.resource == 'namespaces' ? {} : {} && (object.subjects.all(s, s.kind == 'User' && s.name == {user}) || {})",
             has_consumer("object"),
             has_consumer("namespaceObject"),
+            if self.has_workloads() { of_accounts } else { "false" },
         );
         let spec = json!({
             "failurePolicy": "Fail",
-            "matchConstraints": {"resourceRules": [creations("", "namespaces"), creations(RBAC, "rolebindings")]},
+            "matchConstraints": {"resourceRules": [writes("", "namespaces", &["CREATE"]), writes(RBAC, "rolebindings", &["CREATE", "UPDATE"])]},
             "matchConditions": [{"name": "export", "expression": format!("request.userInfo.username == {user}")}],
             "validations": [{"expression": is_own, "message": "an export has rights only in the namespaces of consumers"}],
         });
-        let object = |kind: &str, spec: Value| json!({"apiVersion": ADMISSION, "kind": kind, "metadata": {"name": name}, "spec": spec});
-        let binding = json!({"policyName": name, "validationActions": ["Deny"]});
-        vec![
-            ("validatingadmissionpolicies", object("ValidatingAdmissionPolicy", spec)),
-            ("validatingadmissionpolicybindings", object("ValidatingAdmissionPolicyBinding", binding)),
-        ]
+        let limits =
+            self.has_workloads().then(|| bound_policy(&format!("{name}-workloads"), &self.limits_of_workloads()));
+        [bound_policy(&name, &spec), limits.unwrap_or_default()].concat()
     }
 
     /// The RoleBinding that the agent creates in each of the export's namespaces.
@@ -104,11 +106,20 @@ impl Consent {
     }
 }
 
-fn rule(group: &str, resources: &[&str], verbs: &[&str]) -> Value {
+fn bound_policy(name: &str, spec: &Value) -> Vec<(&'static str, Value)> {
+    let object = |kind: &str, spec: &Value| json!({"apiVersion": ADMISSION, "kind": kind, "metadata": {"name": name}, "spec": spec});
+    let binding = json!({"policyName": name, "validationActions": ["Deny"]});
+    vec![
+        ("validatingadmissionpolicies", object("ValidatingAdmissionPolicy", spec)),
+        ("validatingadmissionpolicybindings", object("ValidatingAdmissionPolicyBinding", &binding)),
+    ]
+}
+
+pub(super) fn rule(group: &str, resources: &[&str], verbs: &[&str]) -> Value {
     json!({"apiGroups": [group], "resources": resources, "verbs": verbs})
 }
 
-fn on(resource: &Resource, verbs: &[&str]) -> Value {
+pub(super) fn on(resource: &Resource, verbs: &[&str]) -> Value {
     rule(&resource.group, &[&resource.plural], verbs)
 }
 

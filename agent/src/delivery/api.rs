@@ -166,7 +166,7 @@ impl Api {
         policy: &str,
     ) -> Result<(), Failure> {
         let options = json!({"preconditions": preconditions, "propagationPolicy": policy});
-        match self.exchange(Method::DELETE, path, (JSON, JSON), &options).await {
+        match self.exchange(Method::DELETE, path, (JSON, JSON), options.to_string().into()).await {
             Err(Failure::Status(404, _)) => Ok(()),
             deleted => deleted.map(drop),
         }
@@ -177,7 +177,7 @@ impl Api {
         let first = with_query(path, &format!("limit={PAGE_ITEMS}"));
         let mut next = first.clone();
         loop {
-            let (_, body) = self.exchange(Method::GET, &next, (accept, JSON), &Value::Null).await?;
+            let (_, body) = self.exchange(Method::GET, &next, (accept, JSON), Bytes::new()).await?;
             let page: Page<'_> = serde_json::from_slice(&body).map_err(unanswered)?;
             page.items.into_iter().flatten().filter_map(readable).for_each(&mut visit);
             let token: String = form_urlencoded::byte_serialize(text(&page.metadata["continue"]).as_bytes()).collect();
@@ -198,7 +198,7 @@ impl Api {
     /// The body of a GET that streams.
     pub(super) async fn stream(&self, path: &str, accept: &str) -> Result<Body, Failure> {
         self.within(TIMEOUT, async {
-            Ok(self.send(Method::GET, path, (accept, JSON), &Value::Null).await?.into_body())
+            Ok(self.send(Method::GET, path, (accept, JSON), Bytes::new()).await?.into_body())
         })
         .await
     }
@@ -209,6 +209,23 @@ impl Api {
         path: &str,
         form: &str,
         body: &Value,
+    ) -> Result<(Value, Vec<String>), Failure> {
+        self.write(method, path, form, if body.is_null() { Bytes::new() } else { body.to_string().into() }).await
+    }
+
+    /// The response to a GET, in one of the forms of JSON.
+    pub(super) async fn read(&self, path: &str, accept: &str) -> Result<Value, Failure> {
+        let (_, body) = self.exchange(Method::GET, path, (accept, JSON), Bytes::new()).await?;
+        serde_json::from_slice(&body).map_err(unanswered)
+    }
+
+    /// Sends a body of any form. Returns the object and the server's warnings.
+    pub(super) async fn write(
+        &self,
+        method: Method,
+        path: &str,
+        form: &str,
+        body: Bytes,
     ) -> Result<(Value, Vec<String>), Failure> {
         let (headers, body) = self.exchange(method, path, (JSON, form), body).await?;
         let warning = |line: &http::HeaderValue| serde_json::from_str(line.to_str().ok()?.splitn(3, ' ').nth(2)?).ok();
@@ -221,7 +238,7 @@ impl Api {
         method: Method,
         path: &str,
         forms: (&str, &str),
-        body: &Value,
+        body: Bytes,
     ) -> Result<(HeaderMap, Bytes), Failure> {
         self.within(TIMEOUT, async {
             let (head, body) = self.send(method, path, forms, body).await?.into_parts();
@@ -235,7 +252,7 @@ impl Api {
         method: Method,
         path: &str,
         (accept, content_type): (&str, &str),
-        body: &Value,
+        body: Bytes,
     ) -> Result<Response<Body>, Failure> {
         if method != Method::GET && self.tenure.as_ref().is_some_and(|tenure| !tenure.holds()) {
             return Err(Failure::Unanswered("this process does not hold the Lease".to_owned()));
@@ -245,9 +262,8 @@ impl Api {
         if let Some(user) = &self.user {
             request = request.header("impersonate-user", user);
         }
-        let bytes = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let client = self.state.borrow().clone().unwrap_or_else(|| Err("it has not been reached yet".to_owned()));
-        let (client, request) = (client.map_err(Failure::Unanswered)?, request.body(bytes.into()));
+        let (client, request) = (client.map_err(Failure::Unanswered)?, request.body(body.into()));
         let response =
             client.send(request.map_err(unanswered)?).await.map_err(|error| Failure::Unanswered(said(error)))?;
         let code = response.status();

@@ -1,6 +1,7 @@
 //! Shows a consumer's prefix in its bindings, and carries out their orders to delete namespaces.
 
-use hanse_delivery::record::{PREFIX, RECORD, Record};
+use hanse_delivery::annotation;
+use hanse_delivery::record::{CLUSTER, PREFIX, RECORD, Record};
 use serde_json::{Value, json};
 
 use super::api::Failure;
@@ -52,8 +53,10 @@ impl Pass<'_> {
 
     /// Reads a binding afresh, with its record or an empty one.
     pub(super) async fn read_binding(&self, name: &str) -> Result<(Value, Record), Failure> {
-        let gone = || Failure::Unanswered(format!("the binding {name} is gone"));
-        let binding = self.workspace.get(&format!("{COLLECTION}/{name}")).await?.ok_or_else(gone)?;
+        let gone = || Failure::Unanswered(format!("the binding {name} is gone, or has chosen another cluster"));
+        let binding = self.workspace.get(&format!("{COLLECTION}/{name}")).await?;
+        let binding =
+            binding.filter(|own| annotation(own, CLUSTER) == Some(&self.syncer.consent.cluster)).ok_or_else(gone)?;
         let record = Record::of(&binding, self.consumer);
         Ok((binding, record.unwrap_or_else(|| Record { consumer: self.consumer.to_owned(), ..Record::default() })))
     }

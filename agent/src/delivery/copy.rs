@@ -14,6 +14,7 @@ use super::summary::{OrderSummary, STAMP, Stamp};
 use super::survey::ROLE;
 use super::syncer::Syncer;
 use super::table::Key;
+use super::workload::TIME_TO_LIVE;
 use crate::consent::{CONSUMER, Resource};
 
 /// An order on its way into a namespace of the cluster.
@@ -67,6 +68,10 @@ impl Draft<'_> {
                 format!("an object may name at most {NAMED_MAX} Secrets and ConfigMaps"),
             ));
         }
+        // A pod can read whatever its namespace holds.
+        if self.syncer.consent.has_workloads() {
+            return Ok(());
+        }
         for reference in self.summary.named.iter().filter(|own| stamp.is_none_or(|stamp| !stamp.names(own))) {
             let resource = &self.syncer.related[reference.kind];
             let found = self.syncer.cluster.get(&resource.path(self.target, &reference.name)).await?;
@@ -118,6 +123,15 @@ impl Draft<'_> {
         };
         let mut written =
             fields::written(self.order, &self.resource.defaults, self.copy.map_or(&Value::Null, fields::owned));
+        if self.syncer.consent.has_workloads() {
+            if let Some(spec) = written.get_mut("spec").and_then(Value::as_object_mut) {
+                spec.shift_remove(TIME_TO_LIVE);
+                let scaled = self.copy.filter(|copy| self.syncer.is_autoscaled(self.order, copy));
+                spec.extend(scaled.map(|copy| ("replicas".to_owned(), copy["spec"]["replicas"].clone())));
+            }
+            // No controller of these kinds acts in another namespace, and a label may be called `namespace`.
+            return Ok(written);
+        }
         for (name, value) in written.as_object_mut().into_iter().flatten() {
             translate_namespaces(name, value, &translate).map_err(|(path, name)| {
                 let why = "must be a namespace that this workspace has in the cluster, or one that the provider shares";

@@ -4,9 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use hanse_delivery::errand::{Errand, Verdict};
+use http::Method;
 use serde_json::Value;
 
+use super::api::Failure;
+use super::ask::Question;
 use super::copy::{Draft, own_stamp};
 use super::namespace::expect_own;
 use super::object::{field, is_deleting};
@@ -71,12 +75,36 @@ impl<'a> Assignment<'a> {
                 ..Verdict::default()
             });
         };
+        self.verdict(field(&order, "namespace"), self.try_order(resource, &order).await)
+    }
+
+    /// As `Purpose::Decode`.
+    ///
+    /// # Errors
+    /// The cluster has given no verdict.
+    pub(crate) async fn decode(
+        &self,
+        resource: &str,
+        place: (&str, Option<&str>),
+        body: Bytes,
+    ) -> Result<Verdict, String> {
+        let consent = &self.syncer.consent;
+        let resource =
+            consent.orders.iter().chain(&consent.asked).find(|own| own.name() == resource && consent.has_workloads());
+        let resource = resource.ok_or("the cluster's owner has not consented to this kind")?;
+        self.verdict(place.0, self.syncer.decode(self.consumer, resource, place, body).await)
+    }
+
+    /// `None` unless the consent allows the request.
+    pub(crate) fn question(&self, method: &Method, path: &str) -> Option<Question> {
+        Question::of(&self.syncer, self.consumer, method, path).filter(|_| self.syncer.consent.has_workloads())
+    }
+
+    fn verdict(&self, namespace: &str, tried: Result<Verdict, Stop>) -> Result<Verdict, String> {
         // A user is not to see the namespace for dry runs.
-        let shown = |text: &str| text.replace(&self.syncer.consent.dry_run_namespace(), field(&order, "namespace"));
-        match self.try_order(resource, &order).await {
-            Ok(warnings) => {
-                Ok(Verdict { warnings: warnings.iter().map(|own| shown(own)).collect(), ..Verdict::default() })
-            }
+        let shown = |text: &str| text.replace(&self.syncer.consent.dry_run_namespace(), namespace);
+        match tried {
+            Ok(verdict) => Ok(Verdict { warnings: verdict.warnings.iter().map(|own| shown(own)).collect(), ..verdict }),
             Err(Stop::Refused { message, causes, .. }) => {
                 Ok(Verdict { refusal: Some(shown(&message)), causes, ..Verdict::default() })
             }
@@ -84,7 +112,7 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    async fn try_order(&self, resource: &str, order: &Value) -> Result<Vec<String>, Stop> {
+    async fn try_order(&self, resource: &str, order: &Value) -> Result<Verdict, Stop> {
         let (syncer, consumer, namespace) = (&*self.syncer, self.consumer, field(order, "namespace"));
         let unknown = || Stop::refused("Refused", format!("the cluster's owner has not consented to {resource}"));
         let resource = syncer.consent.orders.iter().find(|own| own.name() == resource).ok_or_else(unknown)?;
@@ -109,9 +137,16 @@ impl<'a> Assignment<'a> {
             draft.check_named(stamp.as_ref()).await?;
         }
         let desired = draft.unconditional(stamp.map(|stamp| stamp.named).unwrap_or_default())?;
+        if syncer.consent.has_workloads() {
+            match draft.try_workload(&desired).await {
+                // The order may lack what the cluster has just assigned, or the copy may have changed. The apply decides.
+                Err(Stop::Refused { .. } | Stop::Failed(Failure::Status(409, _))) if copy.is_some() => {}
+                tried => return tried,
+            }
+        }
         let (_, warnings) =
             syncer.cluster.apply(&draft.path(), &Draft::options(true), &desired).await.map_err(Stop::of_cluster)?;
-        Ok(warnings)
+        Ok(Verdict { warnings, ..Verdict::default() })
     }
 
     /// Checks that a path names an action on an object of the consumer. `None` if it does not.

@@ -60,7 +60,7 @@ impl Visit<'_> {
         let before = lock(&syncer.carried_events).get(&place).cloned().unwrap_or_default();
         let (mut carried, mut due) = (BTreeSet::new(), Vec::new());
         let visit = |event: Value| {
-            let Some(subject) = self.counterpart(inventory, &event["involvedObject"]) else { return };
+            let Some(subject) = self.counterpart(inventory, &event) else { return };
             let version = digest(&json!([field(&event, "uid"), field(&event, "resourceVersion"), subject["uid"]]));
             if before.contains(&version) {
                 carried.insert(version);
@@ -90,13 +90,17 @@ impl Visit<'_> {
         Ok(())
     }
 
-    /// The order or the mirror that stands for an object of the cluster.
-    fn counterpart(&self, inventory: &Inventory, involved: &Value) -> Option<Value> {
-        let Pass { syncer, consumer, region, .. } = self.pass;
+    /// The order or the mirror that stands for the object of an event in the cluster.
+    fn counterpart(&self, inventory: &Inventory, event: &Value) -> Option<Value> {
+        let (Pass { syncer, consumer, region, .. }, involved) = (self.pass, &event["involvedObject"]);
         let (uid, name) = (text(&involved["uid"]), text(&involved["name"]));
         if let Some(delivered) = inventory.delivered.get(uid) {
             let order = delivered.order.as_ref()?;
             return Some(subject(&syncer.consent.orders[delivered.kind], self.namespace, &delivered.name, &order.uid));
+        }
+        // Each pod has five normal events, and each would cost the region a write.
+        if let Some(resource) = syncer.consent.asked.iter().find(|resource| involved["kind"] == resource.kind) {
+            return (event["type"] == "Warning").then(|| subject(resource, self.namespace, name, uid));
         }
         let kind = syncer.related.iter().position(|resource| involved["kind"] == resource.kind)?;
         let RelatedSummary { uid: own, origin, .. } =

@@ -1,9 +1,9 @@
 //! Which fields of a copy are the user's: those that the agent applies, and that it still owns.
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::content;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use super::assigned::unassigned;
 use crate::kubeconfig::items;
 
 /// The agent's field manager in copies. All exports share it, so that a successor takes a copy over.
@@ -52,7 +52,7 @@ fn drop_defaults(value: &mut Value, schema: &Value, kept: &[&Value]) {
 
 /// The fields of an order that its user has written. Those in `applied`, which the agent has applied before, count.
 pub(super) fn written(order: &Value, defaults: &Value, applied: &Value) -> Value {
-    let mut written: Value = content(order).map(|(name, value)| (name.clone(), value.clone())).collect();
+    let mut written = unassigned(order);
     if !defaults.is_null() {
         drop_defaults(&mut written, defaults, &explicit(order).iter().chain([applied]).collect::<Vec<_>>());
     }
@@ -88,6 +88,14 @@ fn is_item_owned(item: &Value, owned: &Value) -> bool {
             }
             _ => false,
         }
+    })
+}
+
+/// The key of an item among the fields of a merged list, and the item's own fields.
+pub(super) fn element_of<'a>(item: &Value, owned: &'a Value) -> Option<(Map<String, Value>, &'a Value)> {
+    owned.as_object()?.iter().find_map(|(element, below)| {
+        let key: Map<String, Value> = serde_json::from_str(element.strip_prefix("k:")?).ok()?;
+        key.iter().all(|(name, value)| item[name] == *value).then_some((key, below))
     })
 }
 

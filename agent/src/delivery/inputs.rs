@@ -12,7 +12,7 @@ use super::api::Failure;
 use super::copy::Draft;
 use super::object::{expect, field, label, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
-use super::references::Reference;
+use super::references::{NAMED_MAX, Reference};
 use super::summary::{ORIGIN, OrderSummary, Stamp};
 use super::table::Key;
 
@@ -83,6 +83,22 @@ impl Visit<'_> {
             self.carry(&path, &own, held).await?;
         }
         Ok((named, recorded))
+    }
+
+    /// Carries those of some Secrets and ConfigMaps that the workspace has. No order records them.
+    pub(super) async fn carry_each(&self, target: &str, named: BTreeSet<Reference>) -> Result<(), Stop> {
+        let Pass { syncer, cluster, workspace, .. } = self.pass;
+        for reference in named.iter().take(NAMED_MAX).filter(|own| self.pass.may_use(&syncer.related[own.kind].plural))
+        {
+            let resource = &syncer.related[reference.kind];
+            let path = resource.path(target, &reference.name);
+            let (held, own) =
+                (cluster.get(&path).await?, workspace.get(&resource.path(self.namespace, &reference.name)).await?);
+            if let Some(own) = own.filter(|own| label(own, MIRROR).is_none()) {
+                self.carry(&path, &own, held).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Applies an input, unless the cluster has something else under its name.

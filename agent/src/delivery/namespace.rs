@@ -8,10 +8,10 @@ use super::api::{Api, Failure};
 use super::object::{expect, is_deleting, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::prefix::name_in_cluster;
-use super::summary::{BindingSummary, NamespaceSummary, SOURCE, USED_BY, WORKSPACE};
+use super::summary::{BindingSummary, NamespaceSummary, SOURCE, WORKSPACE};
 use super::syncer::Syncer;
 use super::table::Key;
-use crate::consent::{CONSUMER, TEMPLATE_KINDS, collection};
+use crate::consent::{CONSUMER, TEMPLATE_KINDS, USED_BY, collection};
 use crate::kubeconfig::text;
 
 const NAMESPACES: &str = "/api/v1/namespaces";
@@ -169,28 +169,30 @@ impl Visit<'_> {
     /// Makes the namespace ready for copies, records it in the binding, and returns its name in the cluster. Call it
     /// only for an order that has the finalizer: that keeps the consumer's namespace until the record is written.
     pub(super) async fn settle(&self) -> Result<String, Stop> {
-        let settle = || async {
-            if let Some(name) = self.settled_name() {
-                return Ok(name);
-            }
-            let (pass, namespace) = (self.pass, self.namespace);
-            let prefix = pass.claim_prefix().await?;
-            let name = name_in_cluster(&prefix, namespace)?;
-            let (binding, mut record) = pass.read_binding(&pass.binding_name).await?;
-            if record.deleted.contains_key(namespace) {
-                return Err(Failure::Unanswered(format!("the earlier namespace {name} is still to be deleted")).into());
-            }
-            if record.delivered.len() >= NAMESPACES_MAX && !record.delivered.contains_key(namespace) {
-                let why = format!("a binding delivers to at most {NAMESPACES_MAX} namespaces: delete one");
-                return Err(Stop::refused("NamespaceRefused", why));
-            }
-            let BindingSummary { uid, path, .. } = BindingSummary::of(&binding);
-            let owner = Owner { consumer: pass.consumer, namespace, binding: &uid, path: &path };
-            record.delivered.insert(namespace.to_owned(), pass.syncer.furnish(&pass.cluster, &name, &owner).await?);
-            pass.write_record(&binding, &prefix, &record).await?;
-            Ok(name)
-        };
-        self.settled.get_or_init(|| Box::pin(settle())).await.clone()
+        self.settled.get_or_init(|| Box::pin(self.settle_afresh())).await.clone()
+    }
+
+    /// As [`Visit::settle`], also after that has failed.
+    pub(super) async fn settle_afresh(&self) -> Result<String, Stop> {
+        if let Some(name) = self.settled_name() {
+            return Ok(name);
+        }
+        let (pass, namespace) = (self.pass, self.namespace);
+        let prefix = pass.claim_prefix().await?;
+        let name = name_in_cluster(&prefix, namespace)?;
+        let (binding, mut record) = pass.read_binding(&pass.binding_name).await?;
+        if record.deleted.contains_key(namespace) {
+            return Err(Failure::Unanswered(format!("the earlier namespace {name} is still to be deleted")).into());
+        }
+        if record.delivered.len() >= NAMESPACES_MAX && !record.delivered.contains_key(namespace) {
+            let why = format!("a binding delivers to at most {NAMESPACES_MAX} namespaces: delete one");
+            return Err(Stop::refused("NamespaceRefused", why));
+        }
+        let BindingSummary { uid, path, .. } = BindingSummary::of(&binding);
+        let owner = Owner { consumer: pass.consumer, namespace, binding: &uid, path: &path };
+        record.delivered.insert(namespace.to_owned(), pass.syncer.furnish(&pass.cluster, &name, &owner).await?);
+        pass.write_record(&binding, &prefix, &record).await?;
+        Ok(name)
     }
 }
 

@@ -5,6 +5,7 @@ use hanse_delivery::order::{Condition, DELIVERED, FINALIZER, MOUNTED, ORPHANS, c
 use serde_json::{Value, json};
 
 use super::api::Failure;
+use super::assigned::written_back;
 use super::copy::{Draft, own_stamp};
 use super::events::subject;
 use super::object::{digest, field, finalizers, is_deleting, metadata_patch, now};
@@ -12,8 +13,9 @@ use super::pass::{Pass, Stop, Visit};
 use super::prefix::name_in_cluster;
 use super::queue::Task;
 use super::status;
-use super::summary::{BindingSummary, OrderSummary};
+use super::summary::{BindingSummary, OrderSummary, is_mirror};
 use super::table::Key;
+use super::workload::Facts;
 use crate::consent::Resource;
 
 /// An order whose task has failed so often shows why.
@@ -50,8 +52,13 @@ impl Visit<'_> {
         if order.is_deleting {
             return !order.has_finalizer;
         }
-        let Some(target) = self.settled_name() else { return false };
-        syncer.copies[kind].get(&Key::new("", &target, name)).is_some_and(|copy| {
+        if let Some(left) = order.facts.time_left() {
+            let task =
+                Task::Order { namespace: self.namespace.to_owned(), kind, name: name.to_owned(), is_forced: true };
+            syncer.queue.add_after(consumer, task, left);
+        }
+        let Some(target) = self.settled_name() else { return order.facts.is_finished };
+        syncer.copies[kind].get(&Key::new("", &target, name)).map_or(order.facts.is_finished, |copy| {
             order.has_finalizer
                 && !copy.is_deleting
                 && (&copy.stamp.uid, copy.stamp.content, copy.status) == (&order.uid, order.content, order.status)
@@ -83,7 +90,8 @@ impl Visit<'_> {
             Ok(target) => cluster.get(&resource.path(&target, name)).await?,
             Err(_) => None,
         };
-        Ok(workspace.get(&resource.path(self.namespace, name)).await?.map(|order| Pair { resource, order, copy }))
+        let order = workspace.get(&resource.path(self.namespace, name)).await?;
+        Ok(order.filter(|order| !is_mirror(order)).map(|order| Pair { resource, order, copy }))
     }
 
     pub(super) async fn deliver(
@@ -95,6 +103,17 @@ impl Visit<'_> {
     ) -> Result<Option<Report>, Stop> {
         let Pass { syncer, consumer, .. } = self.pass;
         let Some(mut pair) = self.read(kind, name).await? else { return Ok(None) };
+        if syncer.consent.has_workloads() && !is_deleting(&pair.order) {
+            let facts = Facts::of(&pair.order, &pair.resource.kind);
+            if facts.time_left().is_some_and(|left| left.is_zero()) {
+                self.pass.workspace.delete_unchanged(&pair.resource.path(self.namespace, name), &pair.order).await?;
+                return Ok(None);
+            }
+            // A Job runs once.
+            if facts.is_finished && pair.copy.is_none() {
+                return Ok(None);
+            }
+        }
         let version = |pair: &Pair<'_>| pair.copy.as_ref().map(|copy| field(copy, "resourceVersion").to_owned());
         let before = version(&pair);
         let result = match is_deleting(&pair.order) {
@@ -117,7 +136,8 @@ impl Visit<'_> {
         let has_new_status =
             copy.as_ref().is_some_and(|copy| status::fingerprint(copy) != status::fingerprint(&pair.order));
         let is_changed = has_new_status && delivered.as_ref().is_some_and(|own| own.is_true) && !is_written;
-        let needs_survey = delivered.is_none() || has_new_status && before.is_some();
+        let needs_survey =
+            (delivered.is_none() || has_new_status && before.is_some()) && !syncer.consent.has_workloads();
         let is_news = is_written || is_changed && !is_forced || delivered.is_none();
         Ok(Some(Report { kind, order: pair.order, copy, delivered, failure, is_news, needs_survey }))
     }
@@ -148,11 +168,20 @@ impl Visit<'_> {
         if is_forced || !is_current {
             draft.check_named(stamp.as_ref()).await?;
             draft.content()?;
+            if let Some(account) = summary.facts.account.as_deref() {
+                self.carry_account_once(&target, account).await?;
+            }
             let (named, recorded) = self.carry_inputs(&draft).await?;
             let applied = cluster.apply(&draft.path(), &Draft::options(false), &draft.desired(named)?).await;
             let copy = applied.map(|(copy, _)| copy);
             pair.order = recorded.unwrap_or_else(|| pair.order.take());
             pair.copy = Some(copy.map_err(Stop::of_cluster)?);
+        }
+        if let Some(copy) = pair.copy.as_ref().filter(|_| syncer.consent.has_workloads()) {
+            let order = written_back(&pair.order, copy, syncer.is_autoscaled(&pair.order, copy));
+            if order != pair.order {
+                pair.order = workspace.update(&path, &order).await?;
+            }
         }
         Ok(Condition::met("Applied", &self.arrival(&target, &summary)))
     }
@@ -214,7 +243,9 @@ impl Visit<'_> {
         let Some(copy) = copy else { return Ok(None) };
         if !is_deleting(copy) {
             // The operator may leave a Secret behind. Only its mark lets a later order name it again.
-            self.survey(&[(kind, copy)], false).await?;
+            if !syncer.consent.has_workloads() {
+                self.survey(&[(kind, copy)], false).await?;
+            }
             let path = pair.resource.path(field(copy, "namespace"), field(copy, "name"));
             let policy = if annotation(order, ORPHANS).is_some() { "Orphan" } else { "Background" };
             cluster

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::api::{Api, Failure};
 use super::lock;
@@ -66,11 +66,21 @@ pub(super) struct Visit<'a> {
     pub(super) namespace: &'a str,
     /// The result of [`Visit::settle`].
     pub(super) settled: OnceCell<Result<String, Stop>>,
+    /// The service accounts for which this visit has carried all that goes with them.
+    pub(super) carried_accounts: Mutex<BTreeSet<String>>,
 }
 
 /// Runs the tasks of a consumer, and returns those that have failed.
 pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTreeSet<Task> {
-    let Some(mut pass) = Pass::of(syncer, consumer) else {
+    let is_released = |binding: &BindingSummary| {
+        binding.leaving.as_ref().is_some_and(|own| own.is_released && own.cluster == syncer.consent.cluster)
+    };
+    if let Some(pass) = Pass::of_binding(syncer, consumer, is_released) {
+        let mut failed = BTreeSet::new();
+        note(&mut failed, consumer, &Task::Bindings, Box::pin(pass.fenced().depart()).await);
+        return failed;
+    }
+    let Some(pass) = Pass::of(syncer, consumer) else {
         lock(&syncer.carried_events).retain(|(own, _), _| own != consumer);
         lock(&syncer.kubeconfigs).retain(|(own, _), _| own != consumer);
         return BTreeSet::new();
@@ -78,7 +88,7 @@ pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTre
     if !pass.region.is_filled() {
         return tasks.iter().cloned().collect();
     }
-    (pass.cluster, pass.workspace) = (pass.cluster.fenced(&syncer.tenure), pass.workspace.fenced(&syncer.tenure));
+    let pass = pass.fenced();
     let (mut failed, mut by_namespace) = (BTreeSet::new(), BTreeMap::<&str, Vec<&Task>>::new());
     for task in tasks {
         match task {
@@ -93,6 +103,7 @@ pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTre
     for (namespace, tasks) in by_namespace {
         Box::pin(pass.visit(namespace).run(&tasks, &mut failed)).await;
     }
+    note(&mut failed, consumer, &Task::Bindings, Box::pin(pass.release_old_cluster()).await);
     failed
 }
 
@@ -106,16 +117,25 @@ fn note(failed: &mut BTreeSet<Task>, consumer: &str, task: &Task, result: Result
 impl<'a> Pass<'a> {
     /// `None` unless the consumer has a binding that has chosen this cluster.
     pub(super) fn of(syncer: &'a Syncer, consumer: &'a str) -> Option<Self> {
+        Self::of_binding(syncer, consumer, |binding| binding.cluster.as_ref() == Some(&syncer.consent.cluster))
+    }
+
+    fn fenced(self) -> Self {
+        let tenure = &self.syncer.tenure;
+        Self { cluster: self.cluster.fenced(tenure), workspace: self.workspace.fenced(tenure), ..self }
+    }
+
+    fn of_binding(syncer: &'a Syncer, consumer: &'a str, is_meant: impl Fn(&BindingSummary) -> bool) -> Option<Self> {
         let region = syncer.home(consumer)?;
         let own = region.bindings.within(consumer, "", "").into_iter();
-        let own = own.filter(|(_, binding)| binding.cluster.as_ref() == Some(&syncer.consent.cluster));
+        let own = own.filter(|(_, binding)| is_meant(binding));
         let (binding_name, binding) = own.max_by_key(|(_, binding)| binding.resources.len())?;
         let workspace = region.api.below(&format!("/clusters/{consumer}"));
         Some(Self { syncer, consumer, region, binding_name, binding, cluster: syncer.cluster.clone(), workspace })
     }
 
     pub(super) fn visit(&'a self, namespace: &'a str) -> Visit<'a> {
-        Visit { pass: self, namespace, settled: OnceCell::new() }
+        Visit { pass: self, namespace, settled: OnceCell::new(), carried_accounts: Mutex::default() }
     }
 
     /// Whether the binding serves a kind of the consent. The tables also have the orders of another binding that has

@@ -122,9 +122,9 @@ impl Queue {
         }
     }
 
-    /// Ends a pass, and repeats those of its tasks that have failed.
+    /// Ends a pass, and repeats the tasks that have failed, also those that the pass has taken on by itself.
     pub(super) fn finish(&self, consumer: &str, tasks: Vec<Task>, failed: &BTreeSet<Task>) {
-        for task in tasks {
+        for task in tasks.into_iter().chain(failed.iter().cloned()).collect::<BTreeSet<_>>() {
             let key = (consumer.to_owned(), task.clone());
             let before = lock(&self.state).failures.remove(&key).unwrap_or_default();
             if failed.contains(&task) {

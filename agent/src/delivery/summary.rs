@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
 use hanse_delivery::order::{self, DELIVERED, FINALIZER, INPUTS, MIRROR, MOUNTED};
-use hanse_delivery::record::{self, Record};
+use hanse_delivery::record::{self, Leaving, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::object::{digest, field, finalizers, generation, is_deleting, label, labels_below, owners};
 use super::references::{Reference, named};
+use super::workload::Facts;
 use super::{fields, status};
-use crate::consent::{CONSUMER, Consent, Resource};
+use crate::consent::{CONSUMER, Consent, RBAC, Resource, USED_BY};
 use crate::kubeconfig::{items, text};
 
 /// Annotation of a copy: its [`Stamp`].
@@ -22,9 +23,15 @@ pub(super) const ORIGIN: &str = "compute.hanse.dev/origin";
 pub(super) const SOURCE: &str = "compute.hanse.dev/namespace";
 /// Annotation of a namespace in the cluster: the path of its workspace, for people.
 pub(super) const WORKSPACE: &str = "compute.hanse.dev/workspace";
-/// A namespace has a label and an annotation with this prefix for each export that uses it. The label holds the uid of
-/// the binding, and the annotation the hash of the template.
-pub(super) const USED_BY: &str = "export.compute.hanse.dev/";
+
+pub(super) fn is_mirror(object: &Value) -> bool {
+    label(object, MIRROR).is_some()
+}
+
+/// An operator's kind may have the name or the fields of a workload, and means something else.
+fn facts(object: &Value, resource: &Resource) -> Facts {
+    if resource.group.contains('.') { Facts::of(&Value::Null, "") } else { Facts::of(object, &resource.kind) }
+}
 
 /// An order in a workspace.
 #[derive(Debug, Clone, PartialEq)]
@@ -44,6 +51,7 @@ pub(super) struct OrderSummary {
     pub(super) named: BTreeSet<Reference>,
     /// As [`INPUTS`].
     pub(super) inputs: BTreeSet<Reference>,
+    pub(super) facts: Facts,
 }
 
 impl OrderSummary {
@@ -69,6 +77,7 @@ impl OrderSummary {
                 "NameTaken" | "WorkspaceRefused"
             ),
             named,
+            facts: facts(object, resource),
             inputs: annotation(object, INPUTS).unwrap_or_default().split(',').filter_map(Reference::parse).collect(),
         }
     }
@@ -108,6 +117,7 @@ pub(super) struct CopySummary {
     /// A hash of the fields that the agent owns. It changes when another manager changes one of them.
     pub(super) owned: u64,
     pub(super) has_rival: bool,
+    pub(super) facts: Facts,
 }
 
 impl CopySummary {
@@ -119,6 +129,7 @@ impl CopySummary {
             status: status::fingerprint(object),
             owned: digest(fields::owned(object)),
             has_rival: fields::has_rival(object),
+            facts: facts(object, resource),
         })
     }
 }
@@ -189,6 +200,7 @@ pub(super) struct BindingSummary {
     pub(super) cluster: Option<String>,
     pub(super) prefix: Option<String>,
     pub(super) record: Option<Record>,
+    pub(super) leaving: Option<Leaving>,
     pub(super) is_deleting: bool,
     pub(super) keeps: bool,
     /// The resources that it serves. One that is being deleted serves each until its objects are gone.
@@ -216,13 +228,14 @@ impl BindingSummary {
             Resource { group: text(&bound["group"]).to_owned(), ..Resource::core(text(&bound["resource"]), "") }.name()
         };
         let claims = items(&object["status"]["appliedPermissionClaims"]).iter();
-        let claims = claims.filter(|claim| text(&claim["group"]).is_empty());
+        let claims = claims.filter(|claim| ["", RBAC].contains(&text(&claim["group"])));
         Self {
             uid: field(object, "uid").to_owned(),
             cluster: own(record::CLUSTER),
             prefix: own(record::PREFIX),
             record: Record::of(object, annotation(object, "kcp.io/cluster").unwrap_or_default()),
             is_deleting: is_deleting(object),
+            leaving: Leaving::any(object),
             keeps: record::keeps(object),
             resources: items(&object["status"]["boundResources"]).iter().map(name_of).collect(),
             claims: claims

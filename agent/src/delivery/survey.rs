@@ -14,12 +14,13 @@ use super::api::Failure;
 use super::events::subject;
 use super::inputs::{ACCOUNT_TOKEN, INPUT_OF, is_input};
 use super::object::{field, is_deleting, label, labels_below, metadata_patch, owners};
-use super::pass::{Pass, Visit};
+use super::pass::{Pass, Stop, Visit};
 use super::queue::Task;
 use super::references::{CONFIG_MAPS, Reference};
 use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp};
 use super::table::Key;
 use super::{lock, mount};
+use crate::consent::Resource;
 
 /// The delays of the surveys that follow a change. An operator's Secrets and events may come after its status.
 pub(super) const FOLLOW_UPS: [Duration; 3] =
@@ -95,7 +96,9 @@ impl Visit<'_> {
         for (kind, objects) in inventory.related.iter().enumerate() {
             for (name, object) in objects {
                 let reference = Reference { kind, name: name.clone() };
-                if is_input(object) {
+                if syncer.consent.has_workloads() {
+                    self.survey_for_workloads(&inventory, &reference, object, &wanted).await?;
+                } else if is_input(object) {
                     self.release_unnamed(&inventory, &reference, object, &wanted).await?;
                 } else if label(object, ROLE).is_none_or(|role| role == PRODUCT) {
                     let owner = owned.get(field(object, "uid"));
@@ -114,7 +117,56 @@ impl Visit<'_> {
             self.enqueue_incomplete(&inventory);
             self.carry_events(&inventory).await?;
         }
+        if syncer.consent.has_workloads() {
+            retry_only_failures(Box::pin(self.carry_accounts(&inventory.target, None)).await)?;
+        }
         Ok(())
+    }
+
+    /// Mirrors a Job or a claim that the cluster has made. Keeps an input current while the workspace has it, because
+    /// pods may use it that no order names: those of an earlier revision, and those without a workload.
+    async fn survey_for_workloads(
+        &self,
+        inventory: &Inventory,
+        reference: &Reference,
+        listed: &Value,
+        wanted: &BTreeSet<Reference>,
+    ) -> Result<(), Failure> {
+        let Pass { syncer, consumer, region, cluster, workspace, .. } = self.pass;
+        let (resource, name) = (&syncer.related[reference.kind], &reference.name);
+        let stored = region.related[reference.kind].get(&Key::new(consumer, self.namespace, name));
+        if reference.kind > CONFIG_MAPS {
+            let is_due = stored.is_none_or(|own| own.origin.is_some_and(|from| from != origin(listed)));
+            if !is_due || Stamp::of(listed, resource).is_some() {
+                return Ok(());
+            }
+            let Some(product) = cluster.get(&resource.path(&inventory.target, name)).await? else { return Ok(()) };
+            let made_for = owners(listed).find_map(|uid| inventory.delivered.get(uid));
+            let owner = made_for
+                .map(|own| subject(&syncer.consent.orders[own.kind], self.namespace, &own.name, &own.copy.stamp.uid));
+            if made_for.is_some_and(|own| own.order.as_ref().is_none_or(|order| order.is_deleting)) {
+                return Ok(());
+            }
+            return retry_only_failures(
+                self.write_mirror(reference.kind, product, owner.as_ref()).await.map_err(Stop::of_cluster),
+            );
+        }
+        match stored {
+            _ if !labels_below(listed, INPUT_OF).any(|own| own == syncer.key)
+                || wanted.contains(reference)
+                || !self.pass.may_use(&resource.plural) =>
+            {
+                Ok(())
+            }
+            Some(own) if hanse_delivery::annotation(listed, ORIGIN) == Some(&own.version) => Ok(()),
+            Some(_) => retry_only_failures(self.carry_each(&inventory.target, [reference.clone()].into()).await),
+            None if !self.pass.sees_all(&resource.plural)
+                || workspace.get(&resource.path(self.namespace, name)).await?.is_some() =>
+            {
+                Ok(())
+            }
+            None => self.release_unnamed(inventory, reference, listed, wanted).await,
+        }
     }
 
     /// `None` if the export has no such namespace in the cluster.
@@ -199,7 +251,7 @@ impl Visit<'_> {
         }
         let owner =
             subject(&syncer.consent.orders[made_for.kind], self.namespace, &made_for.name, &made_for.copy.stamp.uid);
-        match self.write_mirror(kind, product, &owner).await {
+        match self.write_mirror(kind, product, Some(&owner)).await {
             Err(failure) if matches!(failure.code(), Some(400 | 403 | 413 | 422)) => {
                 let why = format!("its {} {name} cannot be shown here: {failure}", resource.kind);
                 self.warn(&owner, &Condition::unmet("MirrorRefused", &why)).await
@@ -208,30 +260,47 @@ impl Visit<'_> {
         }
     }
 
-    async fn write_mirror(&self, kind: usize, mut product: Value, owner: &Value) -> Result<(), Failure> {
+    async fn write_mirror(&self, kind: usize, mut product: Value, owner: Option<&Value>) -> Result<(), Failure> {
         let Pass { syncer, workspace, .. } = self.pass;
         let (resource, name) = (&syncer.related[kind], field(&product, "name").to_owned());
         let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
             .map(|field| carried(&product, field).map(|(key, value)| (key.clone(), value.clone())).collect());
         labels[MIRROR] = "true".into();
         annotations[ORIGIN] = origin(&product).into();
-        let owners = json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["name"], "uid": owner["uid"]}]);
+        let owners = owner.map(|owner| json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["name"], "uid": owner["uid"]}]));
         let (path, uid) = (resource.path(self.namespace, &name), field(&product, "uid").to_owned());
         product["metadata"] =
             json!({"name": name, "labels": labels, "annotations": annotations, "ownerReferences": owners});
         product.as_object_mut().map(|fields| fields.shift_remove("immutable"));
+        // The kind of an order has a subresource for its status. The origin says that both writes are done.
+        let origin = syncer
+            .consent
+            .has_workloads()
+            .then(|| std::mem::replace(&mut product["metadata"]["annotations"][ORIGIN], uid.as_str().into()));
+        let Some(mut written) = self.store_mirror(resource, product.clone(), &uid).await?.filter(|_| origin.is_some())
+        else {
+            return Ok(());
+        };
+        written["status"] = product["status"].take();
+        let written = workspace.update(&format!("{path}/status"), &written).await?;
+        workspace.merge(&path, &metadata_patch(&written, json!({"annotations": {ORIGIN: origin}}))).await.map(drop)
+    }
+
+    /// `None` if the name is taken. `uid` is that of the product.
+    async fn store_mirror(&self, resource: &Resource, mut product: Value, uid: &str) -> Result<Option<Value>, Failure> {
+        let (workspace, path) = (&self.pass.workspace, resource.path(self.namespace, field(&product, "name")));
         if let Some(stored) = workspace.get(&path).await? {
             if label(&stored, MIRROR).is_none() || is_deleting(&stored) {
-                return Ok(());
+                return Ok(None);
             }
-            if hanse_delivery::annotation(&stored, ORIGIN).is_some_and(|from| from.starts_with(&uid)) {
+            if hanse_delivery::annotation(&stored, ORIGIN).is_some_and(|from| from.starts_with(uid)) {
                 product["metadata"]["resourceVersion"] = field(&stored, "resourceVersion").into();
-                return workspace.update(&path, &product).await.map(drop);
+                return workspace.update(&path, &product).await.map(Some);
             }
             // The product was replaced, and may differ in a field that cannot change.
             workspace.delete_unchanged(&path, &stored).await?;
         }
-        workspace.create_new(&resource.collection(self.namespace), &product).await.map(drop)
+        workspace.create_new(&resource.collection(self.namespace), &product).await
     }
 
     async fn remove_mirrors(
@@ -273,6 +342,16 @@ impl Visit<'_> {
             lock(&syncer.kubeconfigs).insert(place, kubeconfigs);
         }
     }
+}
+
+/// A refusal concerns one object, and would recur. It must not hold up the survey.
+fn retry_only_failures<T>(result: Result<T, Stop>) -> Result<(), Failure> {
+    match result {
+        Err(Stop::Failed(failure)) => return Err(failure),
+        Err(refusal) => tracing::debug!("a survey leaves an object out: {refusal}"),
+        Ok(_) => {}
+    }
+    Ok(())
 }
 
 /// The [`ORIGIN`] of a product's mirror.

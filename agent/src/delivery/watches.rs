@@ -14,11 +14,11 @@ use super::api::Api;
 use super::object::{field, label};
 use super::queue::Task;
 use super::regions::Regions;
-use super::summary::{BindingSummary, CopySummary, NamespaceSummary, OrderSummary, RelatedSummary};
+use super::summary::{BindingSummary, CopySummary, NamespaceSummary, OrderSummary, RelatedSummary, is_mirror};
 use super::survey::LAST_ROUND;
 use super::syncer::{Region, Syncer};
 use super::table::{Key, Source, Table};
-use super::{binding, lock};
+use super::{accounts, binding, lock};
 use crate::consent::{CONSUMER, Resource, leases_path};
 
 /// A field that another manager has changed is set back this much later, which slows a fight over it.
@@ -133,14 +133,30 @@ async fn of_region(syncer: Arc<Syncer>, region: Arc<Region>, server: String) {
         ),
         join_all((0..region.orders.len()).map(|kind| orders(syncer, region, kind))),
         join_all((0..region.related.len()).map(|kind| related(syncer, region, kind))),
+        join_all(
+            accounts::resources()
+                .into_iter()
+                .filter(|_| syncer.consent.has_workloads())
+                .map(|own| of_accounts(syncer, region, own))
+        ),
     );
+}
+
+async fn of_accounts(syncer: &Syncer, region: &Region, resource: Resource) {
+    let source = Source::metadata(region.api.below("/clusters/*"), resource.collection(""));
+    let version = |object: &Value| (Key::in_workspace(object), Some(field(object, "resourceVersion").to_owned()));
+    let changed = |key: &Key, _: Option<&String>, _: Option<&String>| {
+        syncer.queue.add(&key.consumer, Task::Survey { namespace: key.namespace.clone(), round: LAST_ROUND - 1 });
+    };
+    Table::default().reflect(&source, version, changed).await;
 }
 
 async fn orders(syncer: &Syncer, region: &Region, kind: usize) {
     let resource = &syncer.consent.orders[kind];
     let source = Source::whole(region.api.below("/clusters/*"), resource.collection(""));
-    let summarize =
-        |object: &Value| (Key::in_workspace(object), Some(OrderSummary::of(object, resource, &syncer.consent)));
+    let summarize = |object: &Value| {
+        (Key::in_workspace(object), (!is_mirror(object)).then(|| OrderSummary::of(object, resource, &syncer.consent)))
+    };
     let changed = |key: &Key, _: Option<&OrderSummary>, _: Option<&OrderSummary>| {
         let (namespace, name) = (key.namespace.clone(), key.name.clone());
         syncer.queue.add(&key.consumer, Task::Order { namespace, kind, name, is_forced: false });
@@ -156,7 +172,8 @@ async fn related(syncer: &Syncer, region: &Region, kind: usize) {
             syncer.queue.add(&key.consumer, Task::Namespace(namespace.clone()));
         }
         // A mirror returns, and so does one whose name an object of the user has held.
-        if new.is_none() {
+        // An input of workloads stays current also while only a pod names it.
+        if new.is_none() || old.is_some() && syncer.consent.has_workloads() {
             syncer.queue.add_after(&key.consumer, Task::Survey { namespace, round: LAST_ROUND }, CORRECTION_DELAY);
         }
     };

@@ -2,10 +2,13 @@
 //!
 //! The agent does the delivery, as a provider at the export's URL. The daemon lets it in ([`agent`]), keeps the
 //! binding's record (`binding`), guards the write path (`write`), and asks the cluster to judge a write (`dry_run`).
+//! For workloads, the cluster also decodes protobuf ([`decoding`]), and a binding can go to another cluster (`moving`).
 
 pub mod agent;
 pub(crate) mod binding;
+pub mod decoding;
 mod dry_run;
+mod moving;
 pub(crate) mod write;
 
 use hanse_base::id::ClusterId;

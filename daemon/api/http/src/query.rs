@@ -50,6 +50,11 @@ impl Query {
         self.0.insert(0, ("labelSelector".to_owned(), selector));
     }
 
+    /// Removes all values of a parameter.
+    pub fn remove(&mut self, name: &str) {
+        self.0.retain(|(key, _)| key != name);
+    }
+
     /// The first value of a parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {

@@ -10,6 +10,8 @@
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
 
+mod probe;
+
 use std::borrow::Cow;
 
 use hanse_base::id::{ClusterId, is_segment};
@@ -18,40 +20,7 @@ use hanse_schema::workspace_mark::is_name_part;
 use crate::lifecycle::{Lifecycle, STAGES};
 use crate::query::{Plus, Query, percent_decode};
 use crate::status::ApiError;
-
-/// A health endpoint.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Probe {
-    /// `/healthz`, the old name of both others together.
-    Healthz,
-    /// `/livez`: must the process be started again?
-    Livez,
-    /// `/readyz`: should requests be sent here?
-    Readyz,
-}
-
-impl Probe {
-    /// The probe of a path's first segment.
-    #[must_use]
-    pub fn named(segment: &str) -> Option<Self> {
-        match segment {
-            "healthz" => Some(Self::Healthz),
-            "livez" => Some(Self::Livez),
-            "readyz" => Some(Self::Readyz),
-            _ => None,
-        }
-    }
-
-    /// The path's first segment.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Healthz => "healthz",
-            Self::Livez => "livez",
-            Self::Readyz => "readyz",
-        }
-    }
-}
+pub use probe::Probe;
 
 /// The scope that a path addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -584,6 +553,12 @@ impl ResourcePath {
     #[must_use]
     pub fn may_be_action(&self) -> bool {
         self.namespace.is_some() && self.subresource.as_ref().is_some_and(|own| may_be_action(&self.group, own))
+    }
+
+    /// Whether a request at the path may go on to a cluster with an upgrade: an action, or a stream of a pod.
+    #[must_use]
+    pub fn may_upgrade(&self) -> bool {
+        self.may_be_action() || self.group.is_empty() && self.resource == "pods" && self.subresource.is_some()
     }
 }
 

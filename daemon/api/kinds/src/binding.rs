@@ -47,6 +47,10 @@ pub struct Binding {
     pub is_completed: bool,
     /// The name of the cluster that gets its objects, if its export names clusters.
     pub cluster: Option<String>,
+    /// The name of the cluster that it is moving away from.
+    pub leaving: Option<String>,
+    /// The prefix of its namespaces in its cluster.
+    pub prefix: Option<String>,
 }
 
 /// The bindings of one logical cluster in one state. Each iterator is in the order of their names.
@@ -167,6 +171,8 @@ impl Binding {
             is_deleting: metadata::is_deleting(object),
             is_completed: export::condition(object, COMPLETED)["status"] == "True",
             cluster: metadata::annotation(object, record::CLUSTER).map(str::to_owned),
+            leaving: record::Leaving::any(object).map(|leaving| leaving.cluster),
+            prefix: metadata::annotation(object, record::PREFIX).map(str::to_owned),
             export,
         }
     }

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::KINDS;
+use hanse_schema::kinds::workload::PLACEHOLDERS;
 
 use crate::discovery::{self, Discovery};
 use crate::openapi::{self, CustomKind, OpenApi};
@@ -87,8 +88,12 @@ impl Catalogue {
     }
 }
 
-static BUILT_IN: LazyLock<Arc<Catalogue>> =
-    LazyLock::new(|| Arc::new(Catalogue { discovery: Discovery::new(&KINDS), openapi: OpenApi::built_in() }));
+static BUILT_IN: LazyLock<Arc<Catalogue>> = LazyLock::new(|| {
+    Arc::new(Catalogue {
+        discovery: Discovery::new(&[&KINDS[..], &PLACEHOLDERS].concat()),
+        openapi: OpenApi::built_in(),
+    })
+});
 
 #[cfg(test)]
 mod catalogue_test;

@@ -16,12 +16,14 @@ mod lifecycle;
 pub(crate) mod mounted;
 mod moves;
 pub(crate) mod passage;
+mod passing;
 pub(crate) mod people;
 mod provider;
 mod registration;
 mod self_review;
 pub(crate) mod token_user;
 mod watch_end;
+mod workloads;
 
 use std::sync::Arc;
 
@@ -31,6 +33,7 @@ use hanse_schema::kind::Verb as KindVerb;
 use hanse_schema::kind::{Kind, Subresource};
 use hanse_schema::kinds::by_plural;
 use hanse_store::home::Home;
+use hanse_store::key::Key;
 use hanse_store::state::{ROOT, State};
 
 use crate::route::action::ActionTarget;
@@ -39,6 +42,7 @@ use crate::route::authorization::{Permit, RouteTarget};
 use crate::route::provider::ProviderTarget;
 use crate::route::registration::Write;
 use crate::route::watch_end::WatchEnd;
+use crate::route::workloads::Workload;
 use hanse_api_admission::Admission;
 use hanse_api_authn::user::User;
 use hanse_api_authz::rule::Action;
@@ -89,12 +93,7 @@ pub(crate) async fn route(
     let of_region;
     let cluster = match permit.target() {
         RouteTarget::Here(located) if authenticated.request.is_for_schemas => {
-            let is_asked = |kind: &&Arc<Kind>| {
-                (&*kind.group, &*kind.version, &*kind.plural) == (&*path.group, &*path.version, &*path.resource)
-            };
-            let found = ServedKind::built_in(bound_schemas::kind().filter(is_asked).ok_or(ApiError::NoSuchPath)?);
-            let target = Target { cluster: Some(&located.cluster), found, claim: None };
-            return Box::pin(serve_here(services, admission, &mut authenticated, &target)).await;
+            return Box::pin(serve_bound_schemas(services, admission, &mut authenticated, &located.cluster)).await;
         }
         RouteTarget::Host if self_review::is_asked(&authenticated) => None,
         RouteTarget::Host => return Err(ApiError::NoSuchPath),
@@ -127,7 +126,14 @@ pub(crate) async fn route(
         (None, None) if is_whole_wildcard(&authenticated.request, &permit) => {
             (Box::pin(any_schema::kind(services, path, &authenticated.headers)).await?, None)
         }
-        (_, None) => (custom(services, cluster, (path, authenticated.request.identity.as_deref())).await?, None),
+        (_, None) => {
+            match (custom(services, cluster, (path, authenticated.request.identity.as_deref())).await, cluster) {
+                (Err(ApiError::NoSuchPath), Some(cluster)) if authenticated.request.identity.is_none() => {
+                    return Box::pin(serve_placeholder(services, admission, &mut authenticated, cluster)).await;
+                }
+                (found, _) => (found?, None),
+            }
+        }
     };
     if path.group == hanse_schema::people::GROUP && !path.verb.reads() && found.crd.is_none() {
         people::authorize(&authenticated, cluster)?;
@@ -137,6 +143,36 @@ pub(crate) async fn route(
         return Box::pin(serve_bound(services, admission, &mut authenticated, target)).await;
     }
     serve_here(services, admission, &mut authenticated, &target).await
+}
+
+async fn serve_bound_schemas(
+    services: &Arc<Services>,
+    admission: &Admission,
+    authenticated: &mut AuthenticatedRequest<'_>,
+    cluster: &ClusterId,
+) -> Result<Response, ApiError> {
+    let RequestKind::Resource(path) = &authenticated.request.kind else { return Err(ApiError::NoSuchPath) };
+    let is_asked = |kind: &&Arc<Kind>| {
+        (&*kind.group, &*kind.version, &*kind.plural) == (&*path.group, &*path.version, &*path.resource)
+    };
+    let found = ServedKind::built_in(bound_schemas::kind().filter(is_asked).ok_or(ApiError::NoSuchPath)?);
+    serve_here(services, admission, authenticated, &Target { cluster: Some(cluster), found, claim: None }).await
+}
+
+/// Serves a request at a path that no CRD and no binding serves.
+async fn serve_placeholder(
+    services: &Arc<Services>,
+    admission: &Admission,
+    authenticated: &mut AuthenticatedRequest<'_>,
+    cluster: &ClusterId,
+) -> Result<Response, ApiError> {
+    let RequestKind::Resource(path) = authenticated.request.kind.clone() else { return Err(ApiError::NoSuchPath) };
+    let found = ServedKind::built_in(workloads::placeholder(&path)?);
+    // A real kind has fields to select by, such as `status.phase`. No object matches either way.
+    authenticated.request.query.remove("fieldSelector");
+    let target = Target { cluster: Some(cluster), found, claim: None };
+    let response = serve_here(services, admission, authenticated, &target).await?;
+    Ok(workloads::until_served_otherwise(services, cluster, &path, response))
 }
 
 fn list_shards_once(services: &Services, permit: &Permit, query: &mut Query) {
@@ -270,19 +306,37 @@ async fn custom(
     find(&*home.read_linearizable().await?).ok_or(ApiError::NoSuchPath)
 }
 
-/// Serves a request for a bound kind. If the export changes meanwhile, a read or a rejected write restarts with the new
-/// schema.
+/// Serves a request for a bound kind.
 async fn serve_bound(
     services: &Arc<Services>,
     admission: &Admission,
     authenticated: &mut AuthenticatedRequest<'_>,
-    mut target: Target<'_>,
+    target: Target<'_>,
 ) -> Result<Response, ApiError> {
     let key = target.found.crd.clone().ok_or(ApiError::NoSuchPath)?;
     if let Some(cluster) = target.cluster.filter(|_| target.claim.is_none()) {
         maximum::check(services, &key, &authenticated.user, cluster.as_str(), &Action::of(&authenticated.request))
             .await?;
+        if let Some(workload) = Workload::of(services, cluster, &target.found.kind) {
+            let mut decoded = Box::pin(workload.decoded(services, authenticated)).await?;
+            let mut authenticated = authenticated.with_body(decoded.as_mut());
+            return match Box::pin(workload.ask(services, &mut authenticated)).await? {
+                Some(response) => Ok(response),
+                None => Box::pin(serve_current(services, admission, &mut authenticated, target, &key)).await,
+            };
+        }
     }
+    serve_current(services, admission, authenticated, target, &key).await
+}
+
+/// If the export changes meanwhile, a read or a rejected write restarts with the new schema.
+async fn serve_current(
+    services: &Arc<Services>,
+    admission: &Admission,
+    authenticated: &mut AuthenticatedRequest<'_>,
+    mut target: Target<'_>,
+    key: &Key,
+) -> Result<Response, ApiError> {
     loop {
         let response = serve_here(services, admission, authenticated, &target).await;
         let (state, ServedKind { kind, since, .. }) = (services.federation.local().read_local(), &target.found);
@@ -294,7 +348,7 @@ async fn serve_bound(
         // A successor binding may serve the kind by now, but not to the former provider.
         let now = match target.cluster.filter(|_| target.claim.is_none()) {
             Some(cluster) => services.crds.find(&state, cluster, (&kind.group, &kind.version, &kind.plural)),
-            None => services.crds.at(&state, &key, &kind.version),
+            None => services.crds.at(&state, key, &kind.version),
         };
         match now.filter(|now| now.since != *since && now.kind.bound_as() == kind.bound_as()) {
             Some(now) => target.found = now,

@@ -124,7 +124,10 @@ impl ApplyPatch {
         let mut decoded = redecode(storage_kind(call.kind), &merged, options.field_validation)?;
         agree_on_namespace(call, &mut decoded.value)?;
         if call.kind.custom().is_some() {
-            keep_nulls(&applied, &merged, &mut decoded.value);
+            // Charts are full of nulls, which a built-in kind takes for absent fields.
+            if !call.kind.is_workload() {
+                keep_nulls(&applied, &merged, &mut decoded.value);
+            }
         }
         let warnings = self.warnings.iter().cloned().chain(decoded.warnings).collect();
         Ok(Desired { object: decoded.value, warnings, managed: true })

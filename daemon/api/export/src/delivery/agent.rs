@@ -45,9 +45,11 @@ impl AgentAccess {
         (!clusters.is_empty()).then_some(Self { clusters, has_mounts: plan.mounts.is_some() })
     }
 
-    /// Whether a binding has chosen one of the agent's clusters. Only that agent writes in the binding's workspace.
-    pub fn serves(&self, binding: &Binding) -> bool {
-        binding.cluster.as_ref().is_some_and(|cluster| self.clusters.contains(cluster))
+    /// Whether the agent may use a resource in a binding's workspace. That takes a binding that has chosen one of its
+    /// clusters. One that is leaving such a cluster opens only the bindings.
+    pub fn serves(&self, binding: &Binding, resource: &str) -> bool {
+        let left = binding.leaving.as_ref().filter(|_| resource == "apibindings");
+        binding.cluster.iter().chain(left).any(|cluster| self.clusters.contains(cluster))
     }
 
     /// The agent's access to the workspaces of ordered clusters. It needs no claim, which would open all others, too.

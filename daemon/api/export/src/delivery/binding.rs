@@ -2,7 +2,7 @@
 
 use hanse_base::id::ClusterId;
 use hanse_delivery::plan::Plan;
-use hanse_delivery::record::{self, CLUSTER, KEEP, PREFIX, RECORD, Record};
+use hanse_delivery::record::{self, CLUSTER, KEEP, LEAVING, Leaving, PREFIX, RECORD, Record};
 use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP};
 use hanse_schema::metadata;
@@ -10,6 +10,7 @@ use hanse_store::key::Key;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
+use super::moving;
 use crate::changes::Changes;
 use crate::offer::Offer;
 use hanse_api_http::status::ApiError;
@@ -21,7 +22,9 @@ const NAMESPACES: &str = "namespaces";
 
 /// Chooses the cluster of a binding that names none, and orders the deletion of the namespaces that are gone.
 pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {
-    if let Some(plan) = offer.and_then(|offer| Plan::of(&offer.object)) {
+    let plan = offer.and_then(|offer| Plan::of(&offer.object));
+    moving::compute_status(changes.cluster, binding, plan.as_ref());
+    if let Some(plan) = plan {
         if metadata::annotation(binding, CLUSTER).is_none()
             && let Some(cluster) = plan.default_cluster(changes.state.group().as_str())
         {
@@ -61,8 +64,9 @@ pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
 
 /// What a binding that is being deleted waits for in its cluster.
 pub(crate) fn remaining(changes: &Changes<'_>, binding: &Value) -> Option<String> {
-    Record::of(binding, changes.cluster.as_str()).filter(|record| !record.is_empty() && !record::keeps(binding))?;
-    let cluster = metadata::annotation(binding, CLUSTER).unwrap_or_default();
+    let own = Record::of(binding, changes.cluster.as_str()).filter(|record| !record.is_empty());
+    let own = own.map(|_| metadata::annotation(binding, CLUSTER).unwrap_or_default().to_owned());
+    let cluster = own.or(Leaving::any(binding).map(|leaving| leaving.cluster)).filter(|_| !record::keeps(binding))?;
     Some(format!("the namespaces in cluster {cluster:.63}, which `hanse api unbind --keep` would leave there"))
 }
 
@@ -90,6 +94,7 @@ pub(crate) fn hand_over(cluster: &ClusterId, binding: &mut Value, successor: &mu
 /// at once count as deleted: the agent may have read it before a restore.
 pub(super) fn written_by_agent(state: &State, cluster: &ClusterId, binding: &mut Value, old: &Value) {
     let written = std::mem::replace(binding, old.clone());
+    moving::written_by_agent(binding, &written);
     let Some(mut record) = Record::of(&written, cluster.as_str()) else { return };
     let before = Record::of(old, cluster.as_str()).unwrap_or_default();
     record
@@ -99,34 +104,36 @@ pub(super) fn written_by_agent(state: &State, cluster: &ClusterId, binding: &mut
     set_annotation(binding, RECORD, &json!(record).to_string());
 }
 
-fn exists(state: &State, cluster: &ClusterId, namespace: &str) -> bool {
+pub(super) fn exists(state: &State, cluster: &ClusterId, namespace: &str) -> bool {
     Key::new(NAMESPACES, cluster, "", namespace).is_ok_and(|key| state.get(&key).is_some())
 }
 
 /// Keeps the agent's annotations and the cluster, which manifests do not have.
 ///
 /// # Errors
-/// 422: the binding names an unknown cluster, or another one than it has delivered to.
+/// 422: the binding names an unknown cluster, or one to which its objects cannot move.
 pub(super) fn written_by_user(
+    state: &State,
     cluster: &ClusterId,
     binding: &mut Value,
     old: &Value,
     plan: Option<&Plan>,
 ) -> Result<(), ApiError> {
-    [PREFIX, RECORD].into_iter().for_each(|key| copy_annotation(binding, old, key));
+    [PREFIX, RECORD, LEAVING].into_iter().for_each(|key| copy_annotation(binding, old, key));
     if metadata::annotation(binding, CLUSTER).is_none() {
         copy_annotation(binding, old, CLUSTER);
     }
-    let [chosen, before] = [&*binding, old].map(|object| metadata::annotation(object, CLUSTER).unwrap_or_default());
-    let why = match plan {
-        _ if chosen == before => return Ok(()),
-        _ if Record::of(old, cluster.as_str()).is_some_and(|record| !record.is_empty()) => {
-            format!("its objects run in {before}, and cannot move: unbind, and bind again")
+    let [chosen, before] =
+        [&*binding, old].map(|object| metadata::annotation(object, CLUSTER).unwrap_or_default().to_owned());
+    let changed = match plan {
+        _ if chosen == before => Ok(()),
+        Some(plan) if !plan.clusters.contains_key(&chosen) => {
+            Err(format!("the export offers {}", plan.cluster_names()))
         }
-        Some(plan) if !plan.clusters.contains_key(chosen) => format!("the export offers {}", plan.cluster_names()),
-        _ => return Ok(()),
+        _ => moving::begin(state, cluster, binding, (&before, &chosen), plan),
     };
-    let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), chosen, why);
+    let Err(why) = changed else { return Ok(()) };
+    let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), &chosen, why);
     Err(ApiError::invalid(GROUP, "APIBinding", metadata::name(binding), vec![cause]))
 }
 

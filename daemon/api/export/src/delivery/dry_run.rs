@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_delivery::errand::{Purpose, Verdict};
-use hanse_delivery::order::{Condition, DELIVERED, put_condition};
+use hanse_delivery::order::{Condition, DELIVERED, content, put_condition};
+use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
 use http_body_util::{BodyExt, Limited};
@@ -19,9 +20,9 @@ use hanse_api_mount::relay;
 
 /// A slower verdict comes later, as a condition.
 const TIMEOUT: Duration = Duration::from_secs(5);
-const VERDICT_BYTES_MAX: usize = 1 << 20;
+const VERDICT_BYTES_MAX: usize = 4 << 20;
 
-/// Adds the cluster's warnings. An order that cannot be judged is stored, with a warning and a condition.
+/// Adds the cluster's warnings, and to a workload its defaults. An order that cannot be judged is stored, with a warning and a condition.
 ///
 /// # Errors
 /// 422 with the cluster's refusal; 429 for a user with too many open requests.
@@ -35,7 +36,7 @@ pub(super) async fn judge(
     let _permit = context.services.concurrency.take(consumer, &context.user.name)?;
     let resource = qualified(&context.kind.group, &context.kind.plural);
     let purpose = Purpose::DryRun { resource };
-    let verdict = match ask(context.services, consumer, delivery, purpose, order).await {
+    let verdict = match ask(context.services, consumer, delivery, purpose, order.to_string().into()).await {
         Ok(verdict) => verdict,
         Err(why) => {
             warnings.push(format!("stored, but not checked or delivered yet: {why}"));
@@ -45,8 +46,24 @@ pub(super) async fn judge(
         }
     };
     context.warnings.add(&verdict.warnings);
+    expect_accepted(&verdict, context.kind, metadata::name(order))?;
     warnings.extend(verdict.warnings);
-    let Some(refusal) = verdict.refusal else { return Ok(()) };
+    verdict.content.into_iter().for_each(|content| take_content(order, content));
+    Ok(())
+}
+
+/// Replaces the fields of an object that its user writes.
+pub(super) fn take_content(object: &mut Value, given: Value) {
+    let before: Vec<String> = content(object).map(|(name, _)| name.clone()).collect();
+    let Some(fields) = object.as_object_mut() else { return };
+    fields.retain(|name, _| !before.contains(name) || given.get(name).is_some());
+    fields.extend(content(&given).map(|(name, value)| (name.clone(), value.clone())));
+}
+
+/// # Errors
+/// 422 with the cluster's refusal.
+pub(super) fn expect_accepted(verdict: &Verdict, kind: &Kind, name: &str) -> Result<(), ApiError> {
+    let Some(refusal) = &verdict.refusal else { return Ok(()) };
     // kubectl prints each cause after its field.
     let field =
         |cause: &'_ Value| cause["field"].as_str().filter(|field| !field.is_empty()).unwrap_or("spec").to_owned();
@@ -55,21 +72,21 @@ pub(super) async fn judge(
     if causes.is_empty() {
         causes.push(Cause::new("FieldValueForbidden", refusal, "spec"));
     }
-    Err(ApiError::invalid(&context.kind.group, &context.kind.kind, metadata::name(order), causes))
+    Err(ApiError::invalid(&kind.group, &kind.kind, name, causes))
 }
 
 /// The verdict, or why there is none.
-async fn ask(
+pub(super) async fn ask(
     services: &Services,
     consumer: &ClusterId,
     delivery: &Delivery,
     purpose: Purpose,
-    order: &Value,
+    body: Bytes,
 ) -> Result<Verdict, String> {
     let ((cluster, mount), errand) = (delivery.destination()?, delivery.errand(consumer, purpose));
     let away = || format!("cluster {cluster} is out of reach");
     let exchange = async {
-        let request = http::Request::post("/").body(Bytes::from(order.to_string())).ok()?;
+        let request = http::Request::post("/").body(body).ok()?;
         let response = relay::send(&services.tunnels, &*services.federation, &mount, &errand, request).await.ok()?;
         let is_verdict = response.status().is_success();
         let body = Limited::new(response.into_body(), VERDICT_BYTES_MAX).collect().await.ok()?.to_bytes();

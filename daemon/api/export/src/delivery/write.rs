@@ -1,7 +1,8 @@
 //! The steps of the write path for orders, mirrors, bindings and the workspaces of ordered clusters.
 
 use hanse_base::id::ClusterId;
-use hanse_delivery::order::{self, FINALIZER, INPUTS, MIRROR, ORDERED_BY};
+use hanse_delivery::dns;
+use hanse_delivery::order::{self, ASSIGNED, FINALIZER, INPUTS, MIRROR, ORDERED_BY};
 use hanse_delivery::plan::Plan;
 use hanse_schema::export::{bound_export, shown_name};
 use hanse_schema::kind::Subresource;
@@ -14,7 +15,7 @@ use crate::offer::Offer;
 use hanse_api_authz::identity::global_name;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::Bindings;
+use hanse_api_kinds::binding::{Binding, Bindings};
 use hanse_api_kinds::stored_object::set_annotation;
 
 const READ_ONLY: &str =
@@ -44,6 +45,11 @@ pub(crate) async fn complete(
 ) -> Result<(), ApiError> {
     let forbidden = |object: &Value, why: &str| Err(ApiError::forbidden(context.subject(metadata::name(object)), why));
     if is_by_agent(context) {
+        // As in a cluster, no manager owns what is assigned: it must not hold a list item that its user removes.
+        if context.kind.is_workload() && context.subresource == Subresource::Object && !old.is_null() {
+            object["metadata"]["managedFields"] = old["metadata"]["managedFields"].clone();
+            object["metadata"].as_object_mut().into_iter().for_each(|fields| fields.retain(|_, own| !own.is_null()));
+        }
         let is_plain_workspace = context.storage() == WORKSPACES && !object["spec"]["mount"].is_object();
         return if is_plain_workspace { forbidden(object, "an agent creates only mounts") } else { Ok(()) };
     }
@@ -57,6 +63,10 @@ pub(crate) async fn complete(
         object.pointer_mut("/metadata/labels").and_then(Value::as_object_mut).filter(|_| context.kind.namespaced)
     {
         labels.shift_remove(MIRROR);
+    }
+    if context.kind.plural == "configmaps" && context.kind.group.is_empty() {
+        warnings
+            .extend(bindings.serving("deployments.apps").and_then(|own| dns_warning(context, cluster, own, object)));
     }
     let Some((storage, binding)) = context.kind.bound_as().and_then(|own| Some((own, bindings.holding(own)?))) else {
         return Ok(());
@@ -77,14 +87,28 @@ pub(crate) async fn complete(
     }
     if is_due && delivery.plan.orders.iter().any(|own| own == resource) {
         Box::pin(dry_run::judge(context, cluster, &delivery, object, warnings)).await?;
+        warnings.extend(dns_warning(context, cluster, binding, object));
+        // The write may have lacked only the defaults.
+        if !old.is_null()
+            && order::content(object).all(|(name, value)| old[name] == *value)
+            && context.kind.is_workload()
+        {
+            object["metadata"]["generation"] = old["metadata"]["generation"].clone();
+        }
     }
     Ok(())
+}
+
+fn dns_warning(context: &Context<'_>, cluster: &ClusterId, binding: &Binding, object: &Value) -> Option<String> {
+    let (prefix, state) = (binding.prefix.as_ref()?, context.home.read_local());
+    let is_own = |namespace: &str| binding::exists(&state, cluster, namespace);
+    order::content(object).find_map(|(_, value)| dns::warning(value, prefix, &is_own))
 }
 
 /// Keeps what the server and the agent have put on an order, and what a manifest lacks. A user can remove the finalizer
 /// only from an order that is being deleted.
 fn keep_marks(order: &mut Value, old: &Value) {
-    [ORDERED_BY, INPUTS].into_iter().for_each(|key| binding::copy_annotation(order, old, key));
+    [ORDERED_BY, INPUTS, ASSIGNED].into_iter().for_each(|key| binding::copy_annotation(order, old, key));
     let is_held = |order: &Value| metadata::finalizers(order).any(|own| own == FINALIZER);
     if is_held(old) && !is_held(order) && !metadata::is_deleting(old) {
         order["metadata"]["finalizers"] = metadata::finalizers(order).chain([FINALIZER]).collect();
@@ -107,5 +131,5 @@ pub(crate) fn of_binding(
         return Ok(());
     }
     let offer = Offer::named(context.services, &state, &bound_export(object));
-    binding::written_by_user(cluster, object, old, offer.and_then(|offer| Plan::of(&offer.object)).as_ref())
+    binding::written_by_user(&state, cluster, object, old, offer.and_then(|offer| Plan::of(&offer.object)).as_ref())
 }

@@ -32,7 +32,7 @@ pub fn forwarded_headers(headers: &HeaderMap) -> Vec<(String, String)> {
     FORWARDED_HEADERS.iter().filter_map(text).chain(impersonation(headers)).collect()
 }
 
-/// The further headers to forward for an action, which may ask for an upgrade.
+/// The further headers to forward for a request that may go on to a cluster with an upgrade.
 pub fn upgrade_headers(headers: &HeaderMap, request: &Request) -> impl Iterator<Item = (String, String)> {
     headers.iter().filter(|(name, _)| is_of_upgrade(name, request)).map(sent)
 }
@@ -40,7 +40,7 @@ pub fn upgrade_headers(headers: &HeaderMap, request: &Request) -> impl Iterator<
 fn is_of_upgrade(name: &HeaderName, request: &Request) -> bool {
     let name = name.as_str();
     (["connection", "upgrade", "x-stream-protocol-version"].contains(&name) || name.starts_with("sec-websocket-"))
-        && matches!(&request.kind, RequestKind::Resource(path) if path.may_be_action())
+        && matches!(&request.kind, RequestKind::Resource(path) if path.may_upgrade())
 }
 
 /// The impersonation headers. The home decides whether the sender may impersonate.

@@ -46,10 +46,12 @@ impl Group {
         Self { name: name.to_owned(), versions, document: OnceLock::new(), discovered: OnceLock::new() }
     }
 
-    /// The same group with further kinds.
+    /// The same group with further kinds. They replace the placeholders of their resources.
     pub(super) fn with(&self, further: &[Arc<Kind>]) -> Self {
         let own = self.versions.iter().flat_map(|version| &version.kinds);
-        let kinds: Vec<Arc<Kind>> = own.chain(further).cloned().collect();
+        let is_replaced =
+            |kind: &Kind| kind.custom().is_some() && further.iter().any(|other| other.plural == kind.plural);
+        let kinds: Vec<Arc<Kind>> = own.filter(|kind| !is_replaced(kind)).chain(further).cloned().collect();
         Self::new(&self.name, &kinds)
     }
 

@@ -189,7 +189,7 @@ pub(super) async fn my_bindings(
         let binding = parsed(&object.bytes())?;
         if items(&binding["status"]["boundResources"]).iter().any(may_list) {
             let own = &binding["metadata"];
-            let shown = ["kcp.io/path", PLAN, record::CLUSTER, record::PREFIX].into_iter();
+            let shown = ["kcp.io/path", PLAN, record::CLUSTER, record::PREFIX, record::LEAVING].into_iter();
             let annotations: Value =
                 shown.filter_map(|key| Some((key, own["annotations"].get(key)?.clone()))).collect();
             let metadata =

@@ -33,6 +33,23 @@ pub(crate) struct AuthenticatedRequest<'a> {
 }
 
 impl AuthenticatedRequest<'_> {
+    /// The same request, with another body if one is given. The original stays for a further round.
+    pub(super) fn with_body<'b>(&'b mut self, body: Option<&'b mut RequestBody>) -> AuthenticatedRequest<'b> {
+        AuthenticatedRequest {
+            method: self.method.clone(),
+            request: self.request.clone(),
+            headers: Arc::clone(&self.headers),
+            body: body.unwrap_or(self.body),
+            user: Arc::clone(&self.user),
+            credentials: self.credentials.clone(),
+            purpose: self.purpose.clone(),
+            forwarded: self.forwarded,
+            ledger: self.ledger.clone(),
+            annotations: self.annotations.clone(),
+            warnings: self.warnings.clone(),
+        }
+    }
+
     /// The 403 for the request's user. For a mounted cluster it reads like any other 403, so it does not reveal the
     /// mount.
     pub(super) fn refused(&self, reason: &str) -> ApiError {

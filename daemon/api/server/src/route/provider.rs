@@ -179,7 +179,8 @@ impl Provider {
             return Err(refused("the workspace does not bind the export"));
         }
         let (slice, agent) = (self.slice.as_deref(), self.agent.as_ref());
-        if agent.is_some_and(|agent| consumer.is_some() && !bindings.iter().any(|binding| agent.serves(binding))) {
+        let is_open = |agent: &AgentAccess| bindings.iter().any(|binding| agent.serves(binding, action.resource));
+        if consumer.is_some() && !agent.is_none_or(is_open) {
             return Err(refused("the workspace has chosen another cluster"));
         }
         let scope = Scope { services, state: &state, offer: &offer, consumer, bindings, slice, agent };

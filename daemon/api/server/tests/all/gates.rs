@@ -39,8 +39,10 @@ async fn who_is_not_known_or_not_allowed_is_told_so() {
 async fn every_wrong_path_and_method_has_its_code() {
     let region = region();
     let table = [
-        ("GET /api/v1/pods", 404),
-        ("GET /apis/apps/v1/deployments", 404),
+        ("GET /api/v1/nodes", 404),
+        ("GET /apis/apps/v1/controllerrevisions", 404),
+        ("GET /apis/apps/v1/namespaces/default/deployments/web", 404),
+        ("POST /api/v1/namespaces/default/pods", 403),
         ("GET /api/v2/configmaps", 404),
         ("GET //api/v1/namespaces", 404),
         ("GET /clusters/root:none/api/v1/namespaces", 404),

@@ -1,0 +1,92 @@
+//! Passes a consumer's request for pods or the like to the cluster, and translates the response.
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use hanse_tunnel::headers::passing;
+use hanse_tunnel::request_target::RequestTarget;
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, StatusCode};
+use http_body_util::{BodyExt, Limited, StreamBody};
+use hyper::body::Frame;
+use serde_json::{Value, json};
+
+use super::{Refusal, ResponseBody, forward, json_response};
+use crate::cluster::Cluster;
+use crate::delivery::ask::{Question, new_pod};
+use crate::transport::{is_watch, parameter};
+
+const JSON: &str = "application/json";
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
+pub(super) async fn respond(
+    cluster: &Cluster,
+    question: Question,
+    mut head: Parts,
+    mut body: Bytes,
+) -> Result<Response<ResponseBody>, Refusal> {
+    let sent = RequestTarget::of(&head.uri, &head.extensions);
+    let (query, watches) =
+        (head.uri.query().unwrap_or_default().to_owned(), is_watch(&sent) && question.is_for_collection());
+    let header = |name| head.headers.get(name).and_then(|own: &HeaderValue| own.to_str().ok()).unwrap_or_default();
+    // Only JSON can be translated.
+    let forms = header(ACCEPT).split(',').map(str::trim).filter(|form| form.starts_with(JSON));
+    let accept = forms.chain([JSON, "*/*"]).collect::<Vec<_>>().join(",");
+    let (mut target, is_stream) = (question.target(), question.is_for_stream());
+    if head.method == Method::POST && question.is_for_collection()
+        || header(CONTENT_TYPE).starts_with("application/apply-patch")
+    {
+        let mut pod =
+            new_pod(&body).ok_or_else(|| Refusal::Unfit("a pod must be sent as JSON or protobuf".to_owned()))?;
+        if parameter(&sent, "dryRun").is_none() {
+            target = Some(question.prepare(&pod).await.map_err(Refusal::Unfit)?);
+        }
+        pod["metadata"].as_object_mut().map(|fields| fields.shift_remove("namespace"));
+        body = pod.to_string().into();
+    }
+    if target.is_none() && head.method == Method::GET && question.is_for_collection() {
+        if parameter(&sent, "sendInitialEvents").is_some() {
+            return Err(Refusal::Unfit(
+                "sendInitialEvents needs a namespace in which something runs: list, and then watch".to_owned(),
+            ));
+        }
+        let (code, answer) = match watches {
+            true => match question.watch(&query, &accept).await.map_err(Refusal::Away)? {
+                Ok(lines) => return Ok(streaming(lines)),
+                Err(status) => status,
+            },
+            false => question.list(&query, &accept).await.map_err(Refusal::Away)?,
+        };
+        return Ok(json_response(StatusCode::from_u16(code).unwrap_or(StatusCode::BAD_GATEWAY), &answer));
+    }
+    // All consumers read the namespace for dry runs, so it must stay empty, however the cluster reads their query.
+    let guard = if target.is_none() && !head.method.is_safe() { "dryRun=All&" } else { "" };
+    head.uri = format!("{}?{guard}{query}", question.path(target.as_deref())).parse().or(Err(Refusal::Malformed))?;
+    head.extensions.clear();
+    head.headers = passing(&head.headers);
+    [ACCEPT_ENCODING, CONTENT_LENGTH].iter().for_each(|name| drop(head.headers.remove(name)));
+    head.headers.insert(ACCEPT, accept.parse().or(Err(Refusal::Malformed))?);
+    head.headers.insert("impersonate-user", question.user().parse().or(Err(Refusal::Malformed))?);
+    let response = forward(cluster, head, body).await?;
+    if is_stream || !response.status().is_success() {
+        return Ok(response);
+    }
+    let (mut head, body) = response.into_parts();
+    if watches {
+        return Ok(streaming(question.events(body.into_data_stream())));
+    }
+    let bytes = Limited::new(body, RESPONSE_BYTES_MAX)
+        .collect()
+        .await
+        .map_err(|error| Refusal::Unanswered(error.to_string()))?;
+    let mut answer: Value = serde_json::from_slice(&bytes.to_bytes()).unwrap_or_else(|_| json!({}));
+    question.translate(&mut answer);
+    head.headers.remove(CONTENT_LENGTH);
+    Ok(Response::from_parts(head, json_response(StatusCode::OK, &answer).into_body()))
+}
+
+fn streaming(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response<ResponseBody> {
+    let mut response = Response::new(StreamBody::new(lines.map(|line| Ok(Frame::data(line)))).boxed_unsync());
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
+    response
+}
