@@ -2,7 +2,7 @@
 
 use hanse_delivery::annotation;
 use hanse_delivery::plan::{Destination, Plan};
-use hanse_delivery::record::{CLUSTER, PREFIX, Record};
+use hanse_delivery::record::{CLUSTER, Leaving, PREFIX, Record};
 use serde_json::{Value, json};
 
 /// What the catalog says of a plan.
@@ -15,6 +15,7 @@ pub(super) fn offered(plan: &Plan) -> Vec<String> {
     let terms = [
         ("runs in", clusters.join(", ")),
         ("shows read-only", plan.products.join(", ")),
+        ("asks the cluster for", plan.asked.join(", ")),
         ("passes on requests for", plan.actions.join(", ")),
         ("mounts a cluster for each of the", plan.mounts.clone().unwrap_or_default()),
     ];
@@ -26,10 +27,15 @@ pub(super) fn offered(plan: &Plan) -> Vec<String> {
 /// The line that says where the objects of a binding run. `None` for a binding without a cluster.
 pub(super) fn destination(binding: &Value) -> Option<String> {
     let cluster = annotation(binding, CLUSTER).filter(|_| Plan::of(binding).is_some())?;
-    Some(match annotation(binding, PREFIX) {
+    let leaving = Leaving::any(binding).map(|own| match own.is_released {
+        true => format!("; it is leaving cluster {}, whose agent is to delete its namespaces", own.cluster),
+        false => format!("; it is leaving cluster {}, where all runs on until {cluster} is ready", own.cluster),
+    });
+    let place = match annotation(binding, PREFIX) {
         Some(prefix) => format!("  delivers to cluster {cluster}, where its namespaces begin with {prefix}"),
         None => format!("  delivers to cluster {cluster}, whose agent has not given it a prefix yet"),
-    })
+    };
+    Some(place + &leaving.unwrap_or_default())
 }
 
 /// The same for `-o json`; null for a binding of an ordinary export.

@@ -2,7 +2,9 @@
 
 mod definition;
 mod template;
+mod workloads;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -13,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::catalog::APIS;
 use crate::client::ClientError;
+use crate::grant::RBAC;
 use crate::kube::{Kube, escaped, unless};
 use crate::workspace_path::join;
 
@@ -30,6 +33,12 @@ pub(super) struct FromCluster {
     /// The CustomResourceDefinitions of the objects that consumers order, as PLURAL.GROUP [default: as published]
     #[arg(requires = "from", value_name = "CRDS")]
     orders: Vec<String>,
+    /// Offer the cluster's own workload kinds, such as Deployment and Service, in place of CRDS [default: as published]
+    #[arg(long, requires = "from")]
+    workloads: bool,
+    /// With workloads: whether consumers may have DaemonSets, which run on every node [default: as published, or false]
+    #[arg(long, requires = "from", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    daemon_sets: Option<bool>,
     /// Those of the objects that the operator makes for an order, and that consumers may read
     #[arg(long, requires = "from", value_delimiter = ',', value_name = "CRDS")]
     returns: Vec<String>,
@@ -109,7 +118,11 @@ impl FromCluster {
         }
         let before = plan.clusters.remove(&offer.consent.cluster).unwrap_or_default();
         if !self.withdraw {
-            self.describe(kube, &mut offer, &mut plan, prune)?;
+            match self.workloads || plan.has_workloads() {
+                true => self.describe_workloads(kube, &mut offer, &mut plan)?,
+                false if self.daemon_sets.is_some() => return refused("--daemon-sets needs --workloads".to_owned()),
+                false => self.describe(kube, &mut offer, &mut plan, prune)?,
+            }
             let regions = self.regions.as_deref().map_or(before.regions, given);
             let known = kube.regions()?;
             if let Some(unknown) = self
@@ -126,7 +139,8 @@ impl FromCluster {
             return Ok(Some(offer));
         }
         if is_first {
-            let claims = [items(&export["spec"]["permissionClaims"]).to_vec(), claims(export)].concat();
+            let claims =
+                [items(&export["spec"]["permissionClaims"]).to_vec(), claims(export, plan.has_workloads())].concat();
             export["spec"]["permissionClaims"] = claims.into();
         }
         export["metadata"]["annotations"][PLAN] = json!(plan).to_string().into();
@@ -204,6 +218,60 @@ impl FromCluster {
         Ok(())
     }
 
+    /// As [`FromCluster::describe`], from the cluster's OpenAPI documents.
+    fn describe_workloads(&self, kube: &Kube, offer: &mut Offer, plan: &mut Plan) -> Result<(), ClientError> {
+        let has_others = !self.orders.is_empty()
+            || !self.returns.is_empty()
+            || self.actions.is_some()
+            || self.mount_servers.is_some();
+        if has_others || !plan.has_workloads() && !plan.orders.is_empty() {
+            return refused(
+                "an export offers either workloads or the kinds of an operator: give each its own --export".to_owned(),
+            );
+        }
+        let (stored, mut documents) = (offer.stored.clone().unwrap_or_default(), BTreeMap::new());
+        let had_daemon_sets = plan.orders.iter().any(|own| own == workloads::DAEMON_SETS);
+        let daemon_sets = self.daemon_sets.unwrap_or(had_daemon_sets).then_some(workloads::DAEMON_SETS);
+        let orders = workloads::ORDERS.into_iter().chain(daemon_sets).map(|name| (name, true));
+        for (name, is_order) in
+            orders.chain(workloads::ASKED.into_iter().chain([workloads::METRICS]).map(|name| (name, false)))
+        {
+            let (plural, path) = workloads::place(name);
+            let (discovery, openapi) = documents.entry(path.clone()).or_insert_with(|| {
+                let read = |start: &str| {
+                    kube.get(&format!("/clusters/{}/{start}{path}", offer.from)).map_err(|error| error.to_string())
+                };
+                (read(""), read("openapi/v3/"))
+            });
+            let read = discovery
+                .as_ref()
+                .and_then(|discovery| Ok(workloads::definition(plural, discovery, openapi.as_ref()?)));
+            let mut crd = match read {
+                Ok(Some(crd)) => crd,
+                _ if name == workloads::METRICS => continue,
+                other => {
+                    return refused(format!(
+                        "{} does not describe {name}: {}",
+                        offer.from,
+                        other.err().map_or("it has no such kind", |why| why)
+                    ));
+                }
+            };
+            let resource = definition::adapt(&mut crd, is_order, &mut offer.lines)
+                .map_err(|why| ClientError::Refused(format!("{name} {why}")))?;
+            offer.consent.products.extend(workloads::ALSO_PRODUCTS.contains(&name).then(|| resource.clone()));
+            if is_order { &mut offer.consent.orders } else { &mut offer.consent.asked }.push(resource);
+            offer.definitions.push(crd);
+        }
+        [plan.orders, plan.asked] =
+            [&offer.consent.orders, &offer.consent.asked].map(|all| all.iter().map(Resource::name).collect());
+        let dropped = stored.orders.into_iter().filter(|own| !plan.orders.contains(&own.name()));
+        dropped.into_iter().try_for_each(|resource| offer.keep_while_delivered(kube, resource))?;
+        offer.consent.template = self.template.as_deref().map_or(Ok(stored.template), template::read)?;
+        workloads::secure(&mut offer.consent.template);
+        Ok(())
+    }
+
     fn mounts(&self, plan: &Plan, stored: Option<Mounts>) -> Result<Option<Mounts>, ClientError> {
         let stored = stored.unwrap_or_default();
         let servers = self.mount_servers.as_deref().map_or(stored.servers, given);
@@ -251,12 +319,17 @@ fn export_id(kube: &Kube, workspace: &str, export: &Value) -> Result<String, Cli
 }
 
 /// The claims that a delivery needs, and that the export lacks.
-fn claims(export: &Value) -> Vec<Value> {
-    let both_ways = ["get", "list", "watch", "create", "update", "delete"];
-    let needed = [("secrets", &both_ways[..]), ("configmaps", &both_ways), ("events", &["create", "patch"])];
+fn claims(export: &Value, has_workloads: bool) -> Vec<Value> {
+    let (read, both_ways) =
+        (&["get", "list", "watch"][..], &["get", "list", "watch", "create", "update", "delete"][..]);
+    let of_inputs = if has_workloads { read } else { both_ways };
+    let needed = [("", "secrets", of_inputs), ("", "configmaps", of_inputs), ("", "events", &["create", "patch"])];
+    let of_accounts = [("", "serviceaccounts", read), (RBAC, "roles", read), (RBAC, "rolebindings", read)];
     let has = |resource: &str| items(&export["spec"]["permissionClaims"]).iter().any(|own| own["resource"] == resource);
-    let lacking = needed.into_iter().filter(|(resource, _)| !has(resource));
-    lacking.map(|(resource, verbs)| json!({"group": "", "resource": resource, "verbs": verbs})).collect()
+    let all = needed.into_iter().chain(of_accounts.into_iter().filter(|_| has_workloads));
+    all.filter(|(_, resource, _)| !has(resource))
+        .map(|(group, resource, verbs)| json!({"group": group, "resource": resource, "verbs": verbs}))
+        .collect()
 }
 
 /// Explains a 403 of the cluster.
@@ -324,7 +397,7 @@ impl Offer {
         if self.stored.as_ref() == Some(&self.consent) {
             return vec![format!("= the consent of {}", self.from)];
         }
-        let Consent { orders, products, actions, shared_namespaces, template, mounts, .. } = &self.consent;
+        let Consent { orders, products, asked, actions, shared_namespaces, template, mounts, .. } = &self.consent;
         let names = |all: &[Resource]| all.iter().map(Resource::name).collect::<Vec<_>>();
         let objects = template
             .iter()
@@ -332,6 +405,7 @@ impl Offer {
         let terms = [
             ("writes", names(orders)),
             ("returns", names(products)),
+            ("lets consumers ask for", names(asked)),
             ("passes on requests for", actions.clone()),
             ("gives each namespace", objects.collect()),
             ("lets orders name the namespaces", shared_namespaces.clone()),
