@@ -123,7 +123,7 @@ fn walk(page: &str, federation: &Federation, places: &[(String, String)], kubect
         if let Some(word) = first_missing(&step.expected, &printed) {
             bail!("no {word:?} of {:?} in the output:\n{done}", step.expected);
         }
-        let starts = ["Error", "error: ", "The Boat", "The Certificate", "hanse: "];
+        let starts = ["Error", "error: ", "The Boat", "The Certificate", "The Deployment", "hanse: "];
         let fails = step.expected.iter().any(|line| line == "no" || starts.iter().any(|start| line.starts_with(start)));
         ensure!(output.status.success() || fails, "it fails:\n{done}");
     }
@@ -291,6 +291,22 @@ fn the_tour_of_an_operator_in_a_cluster_works_line_by_line() -> Result<()> {
     let holders = |file: &str| shell(&format!("grep -rlF \"$(base64 -w0 cert-manager/{file})\" eu-1 us-1 ap-1"));
     ensure!(!holders("company-ca.crt")?.stdout.is_empty(), "the search finds nothing");
     ensure!(holders("company-ca.key")?.stdout.is_empty(), "the provider's key has left the cluster");
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs kubectl, openssl and the programs of docs/tour/programs"]
+fn the_tour_of_helm_in_a_workspace_works_line_by_line() -> Result<()> {
+    needs::programs(&["kubectl", "openssl"])?;
+    let programs = needs::cluster_programs(&["helm", "kwok", "etcd", "kube-apiserver"])?;
+    let (page, places) = ("docs/use/helm.md", [("$(docs/tour/programs)".to_owned(), programs.display().to_string())]);
+    let federation = Federation::up("eu,us,ap", 1)?;
+    let walked = walk(page, &federation, &places, kubectls(page)?.pop().flatten().as_deref());
+    let mut rest = Command::new("sh");
+    rest.args(["-c", "kill $(cat agent.pid clusters.pid); cat agent.log clusters.log"]).current_dir(federation.path());
+    let rest = rest.output()?;
+    walked.with_context(|| String::from_utf8_lossy(&rest.stdout).into_owned())?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     Ok(())
 }
