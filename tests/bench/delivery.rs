@@ -1,4 +1,5 @@
-//! Orders that an agent delivers to a real kube-apiserver: 100 in 10 workspaces, and then 10,000 in 1,000.
+//! Orders that an agent delivers to a real kube-apiserver: 100 in 10 workspaces, and then 10,000 in 1,000. And the
+//! rollout of 1,000 Deployments.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,6 +62,50 @@ pub(crate) async fn delivery() -> Result<()> {
     sleep(SETTLING).await;
     println!("  and has sent {} requests after {:.0?}", requests(&rig)? - before, begun.elapsed());
     idle(&rig).await
+}
+
+/// Counts the writes of the region by its revision. Each Deployment has one pod, on a node that KWOK plays.
+pub(crate) async fn workloads() -> Result<()> {
+    const COUNT: usize = 1_000;
+    const DEPLOYMENTS: &str = "/clusters/root:shop/apis/apps/v1/namespaces/default/deployments";
+    let mut rig = Rig::start(Federation::up("eu", 1)?, "").await?;
+    rig.cluster.run_pods(&rig.federation)?;
+    rig.start_agent().await?;
+    rig.give_ownership()?;
+    rig.run("hanse api publish --from root:kube --export compute --workloads && hanse ws create shop && hanse api bind -w :root:shop root:compute --accept all")?;
+    let hanse = &rig.federation.client("eu-1")?;
+    let revision = || async {
+        let page = hanse.get(&format!("{DEPLOYMENTS}?limit=1")).await?.ok()?;
+        anyhow::Ok(page["metadata"]["resourceVersion"].as_str().unwrap_or_default().parse::<u64>()?)
+    };
+    for image in ["one", "two"] {
+        let (begun, before) = (Instant::now(), revision().await?);
+        let applies = stream::iter(0..COUNT).map(|number| async move {
+            let (labels, path) = (json!({"app": format!("d{number}")}), format!("{DEPLOYMENTS}/d{number}?fieldManager=bench"));
+            let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": image}]}});
+            let object = json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": {"selector": {"matchLabels": labels}, "template": template}});
+            hanse.request(Method::PATCH, &path, "application/apply-patch+yaml", object.to_string().into()).await?.ok().map(drop)
+        });
+        applies.buffer_unordered(8).try_collect::<()>().await?;
+        let is_done = |own: &Value| {
+            let status = &own["status"];
+            status["observedGeneration"] == own["metadata"]["generation"]
+                && ["replicas", "updatedReplicas", "readyReplicas"].iter().all(|count| status[count] == 1)
+        };
+        while !hanse.get(DEPLOYMENTS).await?.ok()?["items"].as_array().is_some_and(|all| all.iter().all(is_done)) {
+            ensure!(begun.elapsed() < Duration::from_secs(1_200), "the rollout does not end");
+            sleep(Duration::from_secs(3)).await;
+        }
+        let took = begun.elapsed();
+        sleep(SETTLING).await;
+        let events = rig.run("at shop get events -o name | wc -l")?;
+        let writes = ratio(revision().await? - before, COUNT);
+        println!(
+            "{COUNT} Deployments of image {image}: {took:.0?}, {writes:.1} writes each; {} events in all",
+            events.trim()
+        );
+    }
+    Ok(())
 }
 
 async fn team(hanse: &Client, number: usize, binding: &Value) -> Result<()> {

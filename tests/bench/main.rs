@@ -57,6 +57,9 @@ fn main() -> Result<()> {
     if wants("delivery") {
         runtime.block_on(delivery::delivery())?;
     }
+    if wants("workloads") {
+        runtime.block_on(delivery::workloads())?;
+    }
     if wants("growth") {
         runtime.block_on(growth::growth())?;
     }

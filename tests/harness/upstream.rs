@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
+use crate::binary::project;
 use crate::client::{Access, Client, certificates};
 use crate::federation::Federation;
 use crate::needs;
@@ -32,6 +33,8 @@ pub struct Upstream {
     pub server: Option<Process>,
     etcd: Option<Process>,
     controllers: Option<Process>,
+    /// The scheduler and KWOK.
+    node: Vec<Process>,
     name: String,
     directory: PathBuf,
     /// The flags of etcd and of the API server.
@@ -75,7 +78,8 @@ impl Upstream {
         let ca = certificates(own.cert.pem().as_bytes())?;
         let access = Access { address: api.to_string(), ca, token: Some(TOKEN.to_owned()) };
         let (name, flags) = (name.to_owned(), [of_etcd, of_api]);
-        let mut upstream = Self { access, server: None, etcd: None, controllers: None, name, directory, flags };
+        let mut upstream =
+            Self { access, server: None, etcd: None, controllers: None, node: Vec::new(), name, directory, flags };
         let mut kubeconfig = upstream.kubeconfig(&format!("https://{api}"));
         kubeconfig["users"][0]["user"]["token"] = TOKEN.into();
         fs::write(upstream.directory.join(format!("{}.kubeconfig", upstream.name)), kubeconfig.to_string())?;
@@ -99,13 +103,39 @@ impl Upstream {
     /// # Errors
     /// The program is missing.
     pub fn start_controllers(&mut self) -> Result<()> {
-        let flags = format!(
-            "--kubeconfig {}.kubeconfig --leader-elect=false --secure-port 0 \
-             --controllers namespace,garbagecollector,resourcequota,clusterrole-aggregation",
-            self.name
-        );
+        let few = "--controllers namespace,garbagecollector,resourcequota,clusterrole-aggregation";
+        let further =
+            if self.node.is_empty() { few } else { "--kube-api-qps 200 --horizontal-pod-autoscaler-sync-period 1s" };
+        let flags = format!("--kubeconfig {}.kubeconfig --leader-elect=false --secure-port 0 {further}", self.name);
         self.controllers = Some(self.spawn("kube-controller-manager", &flags)?);
         Ok(())
+    }
+
+    /// Starts all controllers and the scheduler. KWOK plays a node, as in the tour.
+    ///
+    /// # Errors
+    /// A program is missing.
+    pub fn run_pods(&mut self, federation: &Federation) -> Result<()> {
+        let (name, address) = (&self.name, federation.spare_address()?);
+        let etcd = self.flags[0].split_whitespace().nth(3).and_then(|url| url.rsplit(':').next()).unwrap_or_default();
+        let stages = fs::read_to_string(project().join("docs/tour/kwok.yaml"))?.replace("POD_PORT", etcd);
+        fs::write(self.directory.join("kwok.yaml"), stages.replace("pods: \"1000\"", "pods: \"5000\""))?;
+        fs::write(self.directory.join("pod.txt"), "2026-01-01T00:00:00.000000000Z stdout F the shop is open\n")?;
+        let of_kwok = format!(
+            "--kubeconfig {name}.kubeconfig --config kwok.yaml --manage-all-nodes --node-lease-duration-seconds 40 --server-address {address} \
+             --node-port {} --tls-cert-file {name}.crt --tls-private-key-file {name}.key",
+            address.port()
+        );
+        let of_scheduler = format!("--kubeconfig {name}.kubeconfig --leader-elect=false --secure-port 0");
+        fs::write(
+            self.directory.join("node.json"),
+            r#"{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "node"}}"#,
+        )?;
+        let mut create = Command::new("kubectl");
+        create.current_dir(&self.directory).args(["apply", "-f", "node.json", "--cache-dir", "cache", "--kubeconfig"]);
+        ensure!(create.arg(format!("{name}.kubeconfig")).output()?.status.success(), "the cluster refuses the node");
+        self.node = vec![self.spawn("kwok", &of_kwok)?, self.spawn("kube-scheduler", &of_scheduler)?];
+        self.start_controllers()
     }
 
     /// Kills the API server and etcd. Returns the directory with etcd's data.
