@@ -4,6 +4,7 @@
 mod faults;
 mod isolation;
 mod operators;
+mod workloads;
 
 use anyhow::{Result, ensure};
 use hanse_tests::delivery::Rig;

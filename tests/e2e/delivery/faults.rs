@@ -1,5 +1,6 @@
 //! Cluster, agent and region fail in turn while teams change their orders. The cluster's audit log must show no deletion
-//! that nobody has ordered, and both sides must agree again after each fault.
+//! that nobody has ordered, and both sides must agree again after each fault. Each team also has a Deployment, whose pod
+//! must outlive every fault.
 //!
 //! It runs the first faults once. `HANSE_FAULTS` gives another number; with `--nocapture` it prints the time to agreement.
 
@@ -44,6 +45,7 @@ const FAULTS: [&str; 15] = [
 ];
 /// The first faults are those after which something is absent.
 const FAULTS_BY_DEFAULT: usize = 6;
+const WEB: &str = "/apis/apps/v1/namespaces/default/deployments/web";
 /// How long a fault lasts, and how long the teams write before it.
 const SPELL: Duration = Duration::from_millis(1_500);
 const AUDIT: &str = r#"{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"],
@@ -71,7 +73,8 @@ impl Scene {
         let mut federation = Federation::up("eu,us,ap", 1)?;
         federation.split().await?;
         fs::write(federation.path().join("audit.json"), AUDIT)?;
-        let rig = Rig::start(federation, "--audit-policy-file audit.json --audit-log-path kube.audit").await?;
+        let mut rig = Rig::start(federation, "--audit-policy-file audit.json --audit-log-path kube.audit").await?;
+        rig.cluster.run_pods(&rig.federation)?;
         let (to_cluster, mut to_regions) = (Relay::to(vec![rig.cluster.access.address.clone()]).await?, Vec::new());
         for daemon in ["eu-1", "us-1", "ap-1"] {
             to_regions.push(Relay::to(vec![rig.federation.access(daemon)?.address]).await?);
@@ -81,6 +84,13 @@ impl Scene {
         scene.rig.give_ownership()?;
         scene.run(&format!("shows Ready kubectl get clustermount kube && {PUBLISH} && team base us --accept all"))?;
         scene.run("team shop ap --accept all && team lab ap --accept all")?;
+        scene.run("hanse api publish -w :root:provider --from root:kube --export compute --workloads")?;
+        for team in TEAMS {
+            scene.run(&format!(
+                "shows 'is bound' hanse api bind -w :root:{team} root:provider:compute --accept all && at {team} create deployment web --image one
+                 shows Running at {team} get pods"
+            ))?;
+        }
         Ok(scene)
     }
 
@@ -265,7 +275,10 @@ async fn work(team: &'static str, clients: Arc<[Client; 2]>, seed: usize, stop: 
                     changes.deleted.insert(format!("{copy}/{name}/"));
                 }
             }
-            10..=15 => drop(merge(hanse, path, json!({"spec": {"size": changes.count}})).await),
+            15 => drop(
+                merge(hanse, format!("{base}{WEB}"), json!({"spec": {"revisionHistoryLimit": changes.count}})).await,
+            ),
+            10..=14 => drop(merge(hanse, path, json!({"spec": {"size": changes.count}})).await),
             _ => drop(
                 merge(cluster, format!("{}/{name}/status", boats_in(&copy)), json!({"status": {"phase": new}})).await,
             ),
@@ -289,6 +302,13 @@ async fn compare([hanse, cluster]: &[Client; 2], deleted: &BTreeSet<String>) -> 
         let binding = hanse.get(&format!("{base}/apis/apis.kcp.io/v1alpha2/apibindings/boats")).await?.ok()?;
         let record = &binding["metadata"]["annotations"]["compute.hanse.dev/namespaces"];
         ensure!(!text(record).contains("deleted"), "{team} has ordered a namespace deleted: {record}");
+        let (web, copy) =
+            (hanse.get(&format!("{base}{WEB}")).await?.ok()?, WEB.replace("default", &format!("{team}-default")));
+        let copy = cluster.get(&copy).await?.ok()?;
+        ensure!(
+            web["spec"] == copy["spec"] && copy["status"]["readyReplicas"] == 1,
+            "the Deployment differs:\n{web}\n{copy}"
+        );
         let inputs = by_place(list(hanse, &format!("{base}/api/v1/secrets")).await?);
         for (place, order) in by_place(list(hanse, &format!("{base}{BOATS}")).await?) {
             let (there, delivered) = (format!("{team}-{place}"), &order["status"]["conditions"][0]);
@@ -305,6 +325,13 @@ async fn compare([hanse, cluster]: &[Client; 2], deleted: &BTreeSet<String>) -> 
     Ok(orders)
 }
 
+/// The namespaces and uids of the pods that are not being deleted.
+async fn pods(cluster: &Client) -> Result<BTreeSet<String>> {
+    let all =
+        list(cluster, "/api/v1/pods").await?.into_iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+    Ok(all.map(|pod| format!("{}/{}", place(&pod).0, text(&pod["metadata"]["uid"]))).collect())
+}
+
 #[test]
 #[ignore = "needs kubectl and the programs of docs/tour/programs"]
 fn faults_delete_nothing_in_the_cluster_and_both_sides_agree_again() -> Result<()> {
@@ -316,7 +343,7 @@ fn faults_delete_nothing_in_the_cluster_and_both_sides_agree_again() -> Result<(
             Arc::new([scene.rig.federation.client("ap-1")?, scene.rig.owner()?].map(|own| own.with_timeout(timeout)));
         let (mut earlier, mut read, mut totals, mut longest) = (BTreeSet::new(), 0, [0; 2], Duration::ZERO);
         for (number, fault) in FAULTS.iter().cycle().take(count).enumerate() {
-            let (stop, mut teams) = (watch::Sender::new(false), JoinSet::new());
+            let (stop, mut teams, before) = (watch::Sender::new(false), JoinSet::new(), pods(&clients[1]).await?);
             for (index, team) in TEAMS.into_iter().enumerate() {
                 teams.spawn(work(team, Arc::clone(&clients), number * TEAMS.len() + index, stop.subscribe()));
             }
@@ -345,7 +372,9 @@ fn faults_delete_nothing_in_the_cluster_and_both_sides_agree_again() -> Result<(
                 sleep(Duration::from_millis(200)).await;
             };
             let (took, deletions) = (returned.elapsed(), scene.deletions(&mut read)?);
-            for deletion in &deletions {
+            let lost: Vec<String> = before.difference(&pods(&clients[1]).await?).cloned().collect();
+            ensure!(before.len() == TEAMS.len(), "{before:?}");
+            for deletion in deletions.iter().chain(&lost) {
                 let is_ordered = ordered.iter().chain(&earlier).any(|own| deletion.starts_with(own));
                 ensure!(is_ordered, "fault {number}, {fault}: nobody has ordered the deletion of {deletion}");
             }
