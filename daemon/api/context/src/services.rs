@@ -70,6 +70,8 @@ pub struct Services {
     pub traffic: Traffic,
     /// The exports that providers watch on this daemon.
     pub provider_watches: Arc<ProviderWatches>,
+    /// Held while a request creates a missing bound CRD. A provider asks for all its kinds at once.
+    pub creating_crd: tokio::sync::Mutex<()>,
     /// Becomes true once, when the server stops or has nothing left to serve. Watches then end and new requests are
     /// rejected.
     pub closing: watch::Sender<bool>,

@@ -84,6 +84,10 @@ pub async fn catch_up(services: &Services, user: &User, cluster: &ClusterId, nam
         return Ok(());
     }
     for resource in offer.resources().filter(|resource| state.get(&resource.key).is_none()) {
+        let _turn = services.creating_crd.lock().await;
+        if home.read_local().get(&resource.key).is_some() {
+            continue;
+        }
         let Some(crd) = desired(&state, &offer, &resource) else { continue };
         if let Progress::Refused(refused) = store_budgeted(services, &state, &resource.key, &crd).await? {
             return shortage::report(services, &id, Some(&refused)).await;

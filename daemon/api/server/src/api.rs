@@ -144,6 +144,7 @@ impl Api {
             metrics: Metrics::default(),
             traffic: Traffic::default(),
             provider_watches: Arc::default(),
+            creating_crd: tokio::sync::Mutex::default(),
             closing: watch::Sender::new(false),
             requests: AtomicUsize::new(0),
             watches: AtomicUsize::new(0),
