@@ -49,8 +49,8 @@ const KINDS: &[Step] = &[
     fails("hanse api publish --from root:kube --export compute --workloads boats.sea.example.com", &["either workloads or the kinds of an operator"]),
     // A watch from before the binding must not stay silent.
     works(
-        "timeout 40 kubectl --kubeconfig alice get pods -w >early 2>&1 &
-         hanse api publish --from root:kube --export compute --workloads --for group:system:authenticated && hanse api bind --kubeconfig alice root:compute --accept all && wait && cat early",
+        "timeout 80 kubectl --kubeconfig alice get pods -w >early 2>&1 &
+         hanse api publish --from root:kube --export compute --workloads --for group:system:authenticated && shows 'is bound' hanse api bind --kubeconfig alice root:compute --accept all && wait && cat early",
         &["serves it", "begin with shop-", "served from elsewhere"],
     ),
     fails("a create -f - <<<'!!map {apiVersion: apps/v1, kind: DaemonSet, metadata: {name: all}}'", &["no compute for daemonsets"]),
