@@ -171,7 +171,10 @@ proptest! {
         let mut machine = Machine::new(group("eu"));
         if machine.restore(&mut bytes.as_slice()).is_ok() {
             machine.state().check();
-            let older = bytes[11] < 4;
+            // A Workspace without the shard's hash is one of an older version, and is rendered again.
+            let key = b"internal.tenancy.kcp.io/shard";
+            let hashes = |bytes: &[u8]| bytes.windows(key.len()).filter(|window| window == key).count();
+            let older = bytes[11] < 4 || hashes(&bytes) < hashes(&GOOD);
             assert!(older || snapshot(&machine) == bytes, "what is accepted is written the same again");
         }
     }
