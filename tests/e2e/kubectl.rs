@@ -151,7 +151,8 @@ const READS: &[Step] = &[
     works("kubectl describe ns shop", &["Name:", "shop", "Status:", "Active"]),
     works("kubectl get cm/none secret/password -n shop --ignore-not-found -o name", &["secret/password"]),
     fails("kubectl get cm none -n shop", &[r#"Error from server (NotFound): configmaps "none" not found"#]),
-    fails("kubectl get pods", &[r#"the server doesn't have a resource type "pods""#]),
+    fails("kubectl get nodes", &[r#"the server doesn't have a resource type "nodes""#]),
+    works("kubectl get pods", &["No resources found"]),
     works(
         "kubectl wait ns/shop --for=jsonpath='{.status.phase}'=Active --timeout=5s",
         &["namespace/shop condition met"],

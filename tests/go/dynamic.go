@@ -127,7 +127,14 @@ func documented(stage *stage) int {
 	must(err, "OpenAPI v3")
 	_, lists, err := client.ServerGroupsAndResources()
 	must(err, "discovery")
+	// Until a workspace binds compute, the workload kinds are listed without a schema.
+	absent := sets.New("Endpoints", "PersistentVolumeClaim", "PersistentVolume", "Pod", "ReplicationController", "Service",
+		"DaemonSet", "Deployment", "ReplicaSet", "StatefulSet", "CronJob", "Job", "Ingress")
 	for _, list := range lists {
+		list.APIResources = slices.DeleteFunc(list.APIResources, func(resource metav1.APIResource) bool { return absent.Has(resource.Kind) })
+		if len(list.APIResources) == 0 {
+			continue
+		}
 		version, err := schema.ParseGroupVersion(list.GroupVersion)
 		must(err, "a group and version")
 		check(slices.Contains(versions, version), "%s has no document", list.GroupVersion)
