@@ -125,13 +125,12 @@ pub(super) fn written_by_user(
     }
     let [chosen, before] =
         [&*binding, old].map(|object| metadata::annotation(object, CLUSTER).unwrap_or_default().to_owned());
-    let changed = match plan {
-        _ if chosen == before => Ok(()),
-        Some(plan) if !plan.clusters.contains_key(&chosen) => {
-            Err(format!("the export offers {}", plan.cluster_names()))
-        }
-        _ => moving::begin(state, cluster, binding, (&before, &chosen), plan),
-    };
+    if chosen == before {
+        return Ok(());
+    }
+    let unknown = plan.filter(|plan| !plan.clusters.contains_key(&chosen));
+    let changed = moving::begin(state, cluster, binding, (&before, &chosen), plan)
+        .and(unknown.map_or(Ok(()), |plan| Err(format!("the export offers {}", plan.cluster_names()))));
     let Err(why) = changed else { return Ok(()) };
     let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), &chosen, why);
     Err(ApiError::invalid(GROUP, "APIBinding", metadata::name(binding), vec![cause]))
