@@ -72,7 +72,10 @@ impl Syncers {
 /// Runs a syncer for each consent in a cluster, until it is dropped.
 pub(crate) async fn serve(name: &str, cluster: &Cluster, regions: &watch::Sender<Regions>) {
     let (consents, changed) = (Table::default(), Notify::new());
-    let source = Source::whole(Api::of_cluster(cluster, READER), consent::collection("v1", "configmaps", NAMESPACE));
+    let source = Source::whole(
+        Api::of_cluster(cluster, READER).probing(cluster),
+        consent::collection("v1", "configmaps", NAMESPACE),
+    );
     let read = |object: &_| (Key::of(object), Consent::of(object));
     let follow = async {
         let mut running = BTreeMap::<String, JoinSet<()>>::new();

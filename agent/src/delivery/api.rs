@@ -61,6 +61,8 @@ pub(super) struct Api {
     user: Option<String>,
     /// If set, writes are sent only while this process holds the Lease.
     tenure: Option<Arc<Tenure>>,
+    /// If set, a timeout counts as a failed probe.
+    probes: Option<watch::Sender<State>>,
 }
 
 #[derive(Deserialize)]
@@ -73,11 +75,16 @@ struct Page<'a> {
 impl Api {
     /// Requests fail at once while the server does not answer its probes.
     pub(super) fn new(state: watch::Receiver<State>) -> Self {
-        Self { state, base: String::new(), user: None, tenure: None }
+        Self { state, base: String::new(), user: None, tenure: None, probes: None }
     }
 
     pub(super) fn of_cluster(cluster: &Cluster, user: &str) -> Self {
         Self { user: Some(user.to_owned()), ..Self::new(cluster.state.subscribe()) }
+    }
+
+    /// For requests that recur beside the probes. They can take the dead connection that a probe would have found.
+    pub(super) fn probing(self, cluster: &Cluster) -> Self {
+        Self { probes: Some(cluster.state.clone()), ..self }
     }
 
     /// Runs requests until they end, their time is up, or a probe of the server fails.
@@ -91,7 +98,11 @@ impl Api {
         tokio::select! {
             done = Box::pin(work) => done,
             Some(why) = failed => Err(Failure::Unanswered(why)),
-            () = tokio::time::sleep(time) => Err(Failure::Unanswered(format!("no response within {time:?}"))),
+            () = tokio::time::sleep(time) => {
+                let why = format!("no response within {time:?}");
+                self.probes.iter().for_each(|state| drop(state.send_replace(Some(Err(why.clone())))));
+                Err(Failure::Unanswered(why))
+            }
         }
     }
 
