@@ -51,7 +51,7 @@ pub(super) struct FromCluster {
     /// Namespaces of the cluster that the fields of an order may name, or `*` [default: as published]
     #[arg(long, requires = "from", value_delimiter = ',', value_name = "NAMES")]
     shared_namespaces: Option<Vec<String>>,
-    /// Mount the clusters that the first of CRDS yields, if their server matches: https://HOST[:PORT] with `*`, {namespace} and {name} [default: as published]
+    /// Mount the clusters that the first of CRDS yields, if their server matches: `https://HOST[:PORT]` with `*`, {namespace} and {name} [default: as published]
     #[arg(long, requires = "from", value_delimiter = ',', value_name = "URLS")]
     mount_servers: Option<Vec<String>>,
     /// The Secret with the kubeconfig of such a cluster [default: as published, or {name}-kubeconfig]
