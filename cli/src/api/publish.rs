@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use clap::Args;
+use hanse_schema::patch::strategic::listed;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -252,8 +253,10 @@ fn schema_of(definition: &Value, conversion: Option<&Value>) -> Value {
     let resource =
         hanse_schema::crd::name::of(text(&from["group"]), text(&from["names"]["plural"])).unwrap_or_default();
     let mut schema = json!({"metadata": {"name": format!("v{prefix}.{resource}")}, "spec": spec});
-    if let Some(approval) = definition["metadata"]["annotations"].get(APPROVAL) {
-        schema["metadata"]["annotations"] = json!({APPROVAL: approval});
+    for key in [APPROVAL, listed::ANNOTATION] {
+        if let Some(value) = definition["metadata"]["annotations"].get(key) {
+            schema["metadata"]["annotations"][key] = value.clone();
+        }
     }
     schema
 }

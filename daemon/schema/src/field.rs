@@ -216,7 +216,7 @@ pub struct List {
     /// The list type for server-side apply (`x-kubernetes-list-type`). Some older fields publish none.
     pub list_type: Option<ListType>,
     /// The strategy for strategic merge patch.
-    pub patch: PatchStrategy,
+    pub patch: PatchStrategy<'static>,
 }
 
 impl List {
@@ -275,13 +275,13 @@ pub enum ListType {
 
 /// `x-kubernetes-patch-strategy` and `x-kubernetes-patch-merge-key` of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PatchStrategy {
+pub enum PatchStrategy<'a> {
     /// The patch's list replaces the stored one.
     Replace,
     /// The union of the scalars of both lists.
     MergeScalars,
     /// Items of both, merged when they have the same value of this field.
-    MergeBy(&'static str),
+    MergeBy(&'a str),
 }
 
 /// Returns a type and all types reachable from it, each once.

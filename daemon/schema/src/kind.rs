@@ -97,6 +97,8 @@ pub struct Custom {
     pub rules: Arc<crate::export::conversion::Rules>,
     /// For an exported kind, its [`storage_name`](crate::export::storage_name).
     pub bound_as: Option<String>,
+    /// For a cluster's own kind, its [listed](crate::patch::strategic::listed) strategies. Otherwise null.
+    pub patch_strategies: Arc<Value>,
 }
 
 impl Custom {

@@ -122,10 +122,13 @@ pub fn apply(kind: &Kind, object: &Value, parsed: &Parsed) -> Result<Value, Patc
     match parsed.patch_type {
         PatchType::Json => json_patch::apply(object, &parsed.patch),
         PatchType::Merge => merge_patch::apply(object, &parsed.patch),
-        PatchType::Strategic => match kind.descriptor() {
-            Some(descriptor) => strategic::apply(descriptor, object, &parsed.patch),
-            None if strategic::by_name::covers(kind) => strategic::apply_by_name(&kind.kind, object, &parsed.patch),
-            None => Err(PatchError::Malformed(format!("{} has no strategic merge patch", kind.kind))),
+        PatchType::Strategic => match (kind.descriptor(), kind.custom().map(|custom| &*custom.patch_strategies)) {
+            (Some(descriptor), _) => strategic::apply(descriptor, object, &parsed.patch),
+            _ if !strategic::by_name::covers(kind) => {
+                Err(PatchError::Malformed(format!("{} has no strategic merge patch", kind.kind)))
+            }
+            (_, Some(listed)) if listed.is_object() => strategic::apply_listed(listed, object, &parsed.patch),
+            _ => strategic::apply_by_name(&kind.kind, object, &parsed.patch),
         },
     }
 }

@@ -1,5 +1,6 @@
 //! Makes CustomResourceDefinitions of a cluster's own workload kinds, from its discovery and its OpenAPI documents.
 
+use hanse_schema::patch::strategic::listed::{self, resolved};
 use hanse_schema::value::{items, text};
 use serde_json::{Map, Value, json};
 
@@ -63,7 +64,10 @@ pub(super) fn definition(plural: &str, discovery: &Value, openapi: &Value) -> Op
         "plural": plural, "singular": kind.to_lowercase(), "kind": kind, "listKind": format!("{kind}List"),
         "shortNames": items(&resource["shortNames"]), "categories": items(&resource["categories"]),
     });
-    let annotations = json!({"api-approved.kubernetes.io": "unapproved, taken from the OpenAPI document of a cluster"});
+    let annotations = json!({
+        "api-approved.kubernetes.io": "unapproved, taken from the OpenAPI document of a cluster",
+        listed::ANNOTATION: listed::of(root, types).to_string(),
+    });
     Some(json!({
         "metadata": {"name": format!("{plural}.{}", if group.is_empty() { "core" } else { group }), "annotations": annotations},
         "spec": {"group": group, "scope": "Namespaced", "names": names, "versions": [version]},
@@ -72,8 +76,7 @@ pub(super) fn definition(plural: &str, discovery: &Value, openapi: &Value) -> Op
 
 /// A schema with the types that it refers to in their places.
 fn structural(given: &Value, types: &Value, depth: usize) -> Value {
-    let reference = given["$ref"].as_str().or(given["allOf"][0]["$ref"].as_str());
-    let named = reference.map_or(given, |own| &types[own.rsplit('/').next().unwrap_or_default()]);
+    let named = resolved(given, types);
     let mut schema: Value =
         KEPT.iter().filter_map(|key| Some((*key, given.get(key).or(named.get(key))?.clone()))).collect();
     if let Some(Value::String(description)) = schema.get_mut("description").filter(|_| depth > DESCRIBED_DEPTH) {
@@ -97,8 +100,7 @@ fn structural(given: &Value, types: &Value, depth: usize) -> Value {
             .into();
     }
     // The key of a merged list must have a value.
-    let item = named["items"]["allOf"][0]["$ref"].as_str().or(named["items"]["$ref"].as_str());
-    let item = item.map_or(&named["items"], |own| &types[own.rsplit('/').next().unwrap_or_default()]);
+    let item = resolved(&named["items"], types);
     for key in items(&given["x-kubernetes-list-map-keys"]) {
         let (default, own) = (&item["properties"][text(key)]["default"], &mut schema["items"]);
         match default.is_null() || items(&item["required"]).contains(key) {

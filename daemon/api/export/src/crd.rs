@@ -8,6 +8,7 @@ use hanse_base::id::{ClusterId, Revision};
 use hanse_schema::crd::compile::Crd;
 use hanse_schema::export::{self, CACHED};
 use hanse_schema::kinds::by_storage;
+use hanse_schema::patch::strategic::listed;
 use hanse_schema::value::{items, text};
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
@@ -258,6 +259,9 @@ pub(super) fn spec_of(resource: &Resource<'_>, schema: &Value, conversion: &Valu
     spec["boundAs"] = resource.key.namespace().into();
     spec["nameValidation"] = schema["spec"]["nameValidation"].clone();
     spec["conversions"] = conversion["spec"]["conversions"].clone();
+    if let Some(strategies) = schema["metadata"]["annotations"].get(listed::ANNOTATION) {
+        spec["patchStrategies"] = strategies.clone();
+    }
     Crd::compile(&spec).ok()?;
     Some(spec)
 }

@@ -179,6 +179,7 @@ impl Schemas {
             conversion: None,
             rules: Arc::clone(&custom.rules),
             bound_as: custom.bound_as.clone(),
+            patch_strategies: Arc::clone(&custom.patch_strategies),
         };
         Some(Arc::new(Kind { shape: Shape::Structural(Arc::new(custom)), ..Kind::clone(kind) }))
     }

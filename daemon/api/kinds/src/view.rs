@@ -101,6 +101,7 @@ impl View {
             conversion: None,
             rules: Arc::default(),
             bound_as: custom.bound_as.clone(),
+            patch_strategies: Arc::clone(&custom.patch_strategies),
         };
         let kind = Kind {
             shape: Shape::Structural(Arc::new(custom)),

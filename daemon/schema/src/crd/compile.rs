@@ -30,6 +30,8 @@ pub struct Crd {
     pub rules: Arc<Rules>,
     /// `boundAs`. Only the CRDs of APIExports have it.
     pub bound_as: Option<String>,
+    /// `patchStrategies`, or null. Only the CRDs of APIExports have it.
+    pub patch_strategies: Arc<Value>,
     /// `cached`. Only the CRDs of APIExports have it.
     pub is_cached: bool,
     /// `nameValidation`. Only the CRDs of APIExports have it.
@@ -167,6 +169,7 @@ impl Crd {
                     .map_err(|cause| CompileError::Conversion(cause.message))?,
             ),
             bound_as: spec.optional_text("boundAs").map(str::to_owned),
+            patch_strategies: Arc::new(serde_json::from_str(spec.text("patchStrategies")).unwrap_or_default()),
             is_cached: spec.flag(crate::export::CACHED),
             name_rule: if spec.text("nameValidation") == "PathSegmentName" {
                 NameRule::PathSegment

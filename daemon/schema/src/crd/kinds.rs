@@ -34,6 +34,7 @@ impl Crd {
                 conversion: conversion.clone(),
                 rules: Arc::clone(&self.rules),
                 bound_as: self.bound_as.clone(),
+                patch_strategies: Arc::clone(&self.patch_strategies),
             };
             let mut kind = self.kind(version, Shape::Structural(Arc::new(custom)));
             // A single column is the default one.

@@ -16,6 +16,7 @@ fn kind(document: Value, selectable: &[&'static str]) -> Arc<Kind> {
     let custom = Custom {
         rules: Arc::default(),
         bound_as: None,
+        patch_strategies: Arc::default(),
         schema: Arc::new(Schema::default()),
         document: SchemaText::of(&document),
         storage_version: "bar.k8s.io/v1".into(),

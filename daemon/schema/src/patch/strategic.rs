@@ -4,6 +4,7 @@
 //! `$retainKeys`, `$setElementOrder/<list>`, `$deleteFromPrimitiveList/<list>`.
 
 pub(crate) mod by_name;
+pub mod listed;
 mod order;
 
 use serde_json::{Map, Value};
@@ -30,7 +31,12 @@ pub(super) fn apply_by_name(kind: &str, object: &Value, patch: &Value) -> Result
     apply_to(Shape::Named(by_name::Place::of(kind)), object, patch)
 }
 
-fn apply_to(shape: Shape, object: &Value, patch: &Value) -> Result<Value, PatchError> {
+/// Like [`apply`], with the strategies that [`listed::of`] has taken from a cluster.
+pub(super) fn apply_listed(strategies: &Value, object: &Value, patch: &Value) -> Result<Value, PatchError> {
+    apply_to(Shape::Listed(strategies), object, patch)
+}
+
+fn apply_to(shape: Shape<'_>, object: &Value, patch: &Value) -> Result<Value, PatchError> {
     let Value::Object(patch) = patch else {
         return Err(PatchError::Malformed(not_an_object(patch)));
     };
@@ -41,18 +47,20 @@ fn apply_to(shape: Shape, object: &Value, patch: &Value) -> Result<Value, PatchE
 
 /// The type information about an object whose fields are merged.
 #[derive(Clone, Copy)]
-enum Shape {
+enum Shape<'a> {
     /// A struct with these fields.
     Type(&'static TypeDescriptor),
     /// A map with values of this kind.
     Map(&'static FieldKind),
     /// A type of Kubernetes without a descriptor.
     Named(by_name::Place),
+    /// A type of a cluster, with its part of the [`listed`] strategies.
+    Listed(&'a Value),
     /// Untyped: objects are merged and everything else is replaced, as in a merge patch.
     Unknown,
 }
 
-impl Shape {
+impl<'a> Shape<'a> {
     /// The shape of a value of this field kind.
     fn of(kind: &'static FieldKind) -> Self {
         match kind {
@@ -74,23 +82,35 @@ impl Shape {
                 ))),
             },
             Self::Map(of) => Ok(Some(of)),
-            Self::Named(_) | Self::Unknown => Ok(None),
+            Self::Named(_) | Self::Listed(_) | Self::Unknown => Ok(None),
         }
     }
 
+    /// The shape of the object in a field. `None` if a patch replaces it as a whole.
+    fn object(self, name: &str) -> Result<Option<Self>, PatchError> {
+        Ok(match self {
+            Self::Named(place) => (!place.replaces(name)).then(|| Self::Named(place.inside(name))),
+            Self::Listed(fields) => (!listed::replaces(&fields[name])).then(|| Self::Listed(&fields[name])),
+            _ => Some(self.field(name)?.map_or(Self::Unknown, Self::of)),
+        })
+    }
+
     /// The patch strategy of a list, and the shape of its items.
-    fn list(self, name: &str) -> Result<(PatchStrategy, Self), PatchError> {
-        if let Self::Named(place) = self {
-            return Ok((place.strategy(name), Self::Named(place.inside(name))));
-        }
-        Ok(match self.field(name)? {
-            Some(FieldKind::List(list)) => (list.patch, Self::of(list.of)),
+    fn list(self, name: &str) -> Result<(PatchStrategy<'a>, Self), PatchError> {
+        Ok(match (self, self.field(name)?) {
+            (Self::Named(place), _) => (place.strategy(name), Self::Named(place.inside(name))),
+            (Self::Listed(fields), _) => (listed::strategy(&fields[name]), Self::Listed(&fields[name])),
+            (_, Some(FieldKind::List(list))) => (list.patch, Self::of(list.of)),
             _ => (PatchStrategy::Replace, Self::Unknown),
         })
     }
 }
 
-fn merge_map(target: &mut Map<String, Value>, mut patch: Map<String, Value>, shape: Shape) -> Result<(), PatchError> {
+fn merge_map(
+    target: &mut Map<String, Value>,
+    mut patch: Map<String, Value>,
+    shape: Shape<'_>,
+) -> Result<(), PatchError> {
     if let Some(directive) = patch.get(DIRECTIVE) {
         match directive.as_str() {
             Some("replace") => {
@@ -117,16 +137,12 @@ fn merge_map(target: &mut Map<String, Value>, mut patch: Map<String, Value>, sha
     Ok(())
 }
 
-fn merge_field(target: &mut Map<String, Value>, key: String, value: Value, shape: Shape) -> Result<(), PatchError> {
+fn merge_field(target: &mut Map<String, Value>, key: String, value: Value, shape: Shape<'_>) -> Result<(), PatchError> {
     match (target.get_mut(&key), value) {
         (Some(Value::Object(stored)), Value::Object(patch)) => {
-            let inner = match shape {
-                Shape::Named(place) if place.replaces(&key) => {
-                    *stored = patch;
-                    return Ok(());
-                }
-                Shape::Named(place) => Shape::Named(place.inside(&key)),
-                _ => shape.field(&key)?.map_or(Shape::Unknown, Shape::of),
+            let Some(inner) = shape.object(&key)? else {
+                *stored = patch;
+                return Ok(());
             };
             merge_map(stored, patch, inner)
         }
@@ -163,7 +179,11 @@ fn retain_keys(target: &mut Map<String, Value>, patch: &mut Map<String, Value>) 
 
 /// `$setElementOrder`: merges the named list, sorts the result into the given order, and removes the list from the
 /// patch.
-fn set_orders(target: &mut Map<String, Value>, patch: &mut Map<String, Value>, shape: Shape) -> Result<(), PatchError> {
+fn set_orders(
+    target: &mut Map<String, Value>,
+    patch: &mut Map<String, Value>,
+    shape: Shape<'_>,
+) -> Result<(), PatchError> {
     let keys: Vec<String> = patch.keys().filter(|key| key.starts_with(SET_ORDER)).cloned().collect();
     for key in keys {
         let name = directive_field(&key, SET_ORDER)?.to_owned();
@@ -193,8 +213,8 @@ fn set_orders(target: &mut Map<String, Value>, patch: &mut Map<String, Value>, s
 fn merge_list(
     stored: Vec<Value>,
     patch: Vec<Value>,
-    strategy: PatchStrategy,
-    items: Shape,
+    strategy: PatchStrategy<'_>,
+    items: Shape<'_>,
 ) -> Result<Vec<Value>, PatchError> {
     if strategy == PatchStrategy::Replace {
         return Ok(patch);
@@ -222,8 +242,8 @@ fn merge_list(
 fn merge_objects(
     mut stored: Vec<Value>,
     patch: Vec<Value>,
-    key: &'static str,
-    items: Shape,
+    key: &str,
+    items: Shape<'_>,
 ) -> Result<Vec<Value>, PatchError> {
     let (mut replace, mut plain) = (false, Vec::with_capacity(patch.len()));
     for item in patch {
@@ -318,7 +338,7 @@ fn without_directives(value: Value) -> Option<Value> {
     })
 }
 
-fn merge_key(strategy: PatchStrategy) -> Option<&'static str> {
+fn merge_key(strategy: PatchStrategy<'_>) -> Option<&str> {
     match strategy {
         PatchStrategy::MergeBy(key) => Some(key),
         PatchStrategy::Replace | PatchStrategy::MergeScalars => None,

@@ -29,6 +29,7 @@ fn defined(group: &'static str, version: &'static str, plural: &str, content: u8
     let custom = Custom {
         rules: Arc::default(),
         bound_as: None,
+        patch_strategies: Arc::default(),
         schema: Arc::new(Schema::default()),
         document: SchemaText::of(&json!({"type": "object", "properties": {
             "spec": {"type": "object", "description": content.to_string()},

@@ -2,7 +2,7 @@
 //!
 //! kubectl knows these kinds, and sends them strategic merge patches whatever OpenAPI says. A CRD's schema has no merge
 //! keys. In these groups nearly every field name has one strategy, so the name decides. The strategies are those of
-//! `api/openapi-spec/v3` in Kubernetes 1.36.
+//! `api/openapi-spec/v3` in Kubernetes 1.36. A schema that comes from a cluster brings its own ([`super::listed`]).
 
 use crate::field::PatchStrategy;
 use crate::kind::Kind;
@@ -64,7 +64,7 @@ impl Place {
     }
 
     /// The strategy of the list in this field.
-    pub(super) fn strategy(self, name: &str) -> PatchStrategy {
+    pub(super) fn strategy(self, name: &str) -> PatchStrategy<'static> {
         PatchStrategy::MergeBy(match name {
             "finalizers" | "podCIDRs" => return PatchStrategy::MergeScalars,
             _ if BY_NAME.contains(&name) => "name",
