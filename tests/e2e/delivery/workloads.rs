@@ -22,6 +22,7 @@ use crate::shell::{Step, fails, works};
 const FUNCTIONS: &str = r#"
 a() { kubectl --kubeconfig alice "$@"; }
 there() { owner -n shop-default "$@"; }
+second() { kubectl --kubeconfig second.kubeconfig -n shop-default "$@"; }
 pods() { echo "template: {metadata: {labels: {app: $1}}, spec: {containers: [{name: main, image: one, $3}], $2}}"; }
 deployment() { echo "!!map {apiVersion: apps/v1, kind: Deployment, metadata: {name: $1}, spec: {selector: {matchLabels: {app: $1}}, $(pods "$@")}}"; }
 finish() { for pod in $(there get pods -l job-name=$1 -o name); do there patch $pod --subresource status -p '{"status": {"phase": "Succeeded"}}'; done; }
@@ -46,6 +47,12 @@ const WITHOUT_COMPUTE: &[Step] = &[
 ];
 
 const KINDS: &[Step] = &[
+    works(
+        "owner create -f - <<<'!!map {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: pods.metrics.k8s.io, annotations: {api-approved.kubernetes.io: unapproved}},
+             spec: {group: metrics.k8s.io, scope: Namespaced, names: {plural: pods, singular: podmetrics, kind: PodMetrics}, versions: [{name: v1beta1, served: true, storage: true,
+             schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]}}' && shows PodMetrics owner get --raw /openapi/v3/apis/metrics.k8s.io/v1beta1 >/dev/null",
+        &[],
+    ),
     fails("hanse api publish --from root:kube --export compute --workloads boats.sea.example.com", &["either workloads or the kinds of an operator"]),
     // A watch from before the binding must not stay silent.
     works(
@@ -60,6 +67,10 @@ const KINDS: &[Step] = &[
         "deployment web '' 'env: [{name: A, value: a}, {name: B, value: b}], resources: {requests: {cpu: 0.1}}' | a apply -f - && a rollout status deploy/web
          deployment web '' 'env: [{name: B, value: b}]' >web.yaml && a apply -f web.yaml && a apply -f web.yaml && a rollout status deploy/web && there get deploy web -o jsonpath='[{..env[*].name}]'",
         &["web configured", "web unchanged", "[B]"],
+    ),
+    works(
+        "kubectl get apiresourceschemas -o json | grep -o 'patch-strategies.*' | tr -d '\\\\' | grep -o '\"volumeMounts\":{[^}]*}' | sort -u",
+        &[r#""volumeMounts":{"$merge":"mountPath"}"#],
     ),
     works("deployment nulls 'affinity: {podAffinity: null}' | a apply --server-side -f - && a delete deploy nulls", &["serverside-applied"]),
     works("a scale deploy/web --replicas 2 && shows 2/2 a get deploy web && a rollout history deploy/web && a describe deploy web", &["1  ", "2  ", "NewReplicaSet:   web-"]),
@@ -123,6 +134,18 @@ const ASKED: &[Step] = &[
          curl -s http://127.0.0.1$port/version; kill %1",
         &["etcdserver"],
     ),
+    // KWOK sends what the pod's file gains.
+    works(
+        "say() { echo '2026-01-01T00:00:01.000000000Z stdout F a customer' >>\"$HERE/pod.txt\"; cat attached; }
+         timeout 50 kubectl --kubeconfig alice attach -n new bare >attached & shows 'a customer' say && { kill %1; true; }",
+        &[],
+    ),
+    // A CRD stands in for metrics-server.
+    works(
+        "for namespace in shop-new default; do owner create -n $namespace -f - <<<'!!map {apiVersion: metrics.k8s.io/v1beta1, kind: PodMetrics, metadata: {name: bare},
+             containers: [{name: main, usage: {cpu: 7m, memory: 9Mi}}]}'; done; a top pods -A | tee used && [[ $(wc -l <used) == 2 ]]",
+        &["new ", "7m", "9Mi"],
+    ),
     fails("a scale replicasets -l app=web --replicas 5", &[]),
     works("a delete namespace new --wait=false && gone owner get pod bare -n shop-new", &[]),
 ];
@@ -143,6 +166,22 @@ const MOVING: &[Step] = &[
     ),
 ];
 
+/// Both clusters have a node now. The move begins while the old cluster's agent is down, and the team's region restarts.
+const MOVING_ON: &[Step] = &[
+    works(
+        "hanse api bind --kubeconfig alice root:compute --cluster second && shows Running second get pods -l app=web",
+        &[],
+    ),
+    works(
+        "there get pods -l app=web -o name | diff - before && hanse api status --kubeconfig alice",
+        &["is leaving cluster kube"],
+    ),
+];
+const MOVED: &[Step] = &[works(
+    "second get pods -l app=web -o name >moved && gone owner get namespace shop-default && shows 1/1 a get deploy web && a get pods -l app=web -o name | diff - moved",
+    &[],
+)];
+
 #[test]
 #[ignore = "needs kubectl, curl, Go and the programs of docs/tour/programs"]
 fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
@@ -159,7 +198,7 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
     let mut results =
         [WITHOUT_COMPUTE, KINDS, ALONG, ASKED].map(|steps| shell.run_all(steps)).into_iter().collect::<Vec<_>>();
     results.push(attempts::run(&rig, FUNCTIONS));
-    let second = runtime.block_on(Upstream::named(&rig.federation, "second", ""))?;
+    let mut second = runtime.block_on(Upstream::named(&rig.federation, "second", ""))?;
     let clusters = second.kubeconfig(&format!("https://{}", second.access.address)).to_string();
     let _agent = Agent::start(&rig.federation, "other", &clusters, &[])?;
     rig.run(
@@ -167,6 +206,15 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
          shows Ready kubectl get clustermount second && hanse api publish --from root:second --export compute --regions eu",
     )?;
     results.push(shell.run_all(MOVING));
+    second.run_pods(&rig.federation)?;
+    results.push(shell.run_all(&[works("gone second get namespace shop-default", &[])]));
+    rig.agent = None;
+    results.push(shell.run_all(MOVING_ON));
+    rig.federation.kill("us-1")?;
+    rig.federation.start("us-1")?;
+    runtime.block_on(rig.federation.ready("us-1"))?;
+    runtime.block_on(rig.start_agent())?;
+    results.push(shell.run_all(MOVED));
     let wrong: Vec<String> = results.into_iter().filter_map(|result| Some(format!("{:#}", result.err()?))).collect();
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     ensure!(rig.federation.panics()?.is_empty(), "{:?}", rig.federation.panics()?);
