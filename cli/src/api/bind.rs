@@ -7,11 +7,11 @@ use hanse_delivery::annotation;
 use hanse_delivery::plan::Plan;
 use hanse_delivery::record::{CLUSTER, PREFIX};
 use hanse_schema::export::BUILT_IN_EXPORTS;
+use hanse_schema::export::decision::{Decision, about, decision, is_same, resource_name};
 use hanse_schema::value::{items, text};
-use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::catalog::{self, APIS, explained, is_well_named, problems, resource_name};
+use super::catalog::{self, APIS, explained, is_well_named, problems};
 use super::delivery;
 use crate::client::ClientError;
 use crate::kube::{Kube, unless};
@@ -215,56 +215,6 @@ fn meant<'a>(claims: &'a [Value], typed: &str, state: &str) -> Result<Vec<&'a Va
         )));
     }
     Ok(meant)
-}
-
-fn is_same(one: &Value, other: &Value) -> bool {
-    ["group", "resource"].iter().all(|field| text(&one[field]) == text(&other[field]))
-}
-
-/// Finds the list entry for the same resource as a claim.
-fn about<'a>(list: &'a [Value], claim: &Value) -> Option<&'a Value> {
-    list.iter().find(|other| is_same(other, claim))
-}
-
-/// The names of an export's claims, by a binding's decision.
-#[derive(Default, Serialize)]
-pub(super) struct ClaimStates {
-    pub(super) accepted: Vec<String>,
-    pub(super) rejected: Vec<String>,
-    pub(super) undecided: Vec<String>,
-}
-
-impl ClaimStates {
-    pub(super) fn of(binding: &Value) -> Self {
-        let mut states = Self::default();
-        for claim in items(&binding["status"]["exportPermissionClaims"]) {
-            let list = match decision(binding, claim) {
-                Decision::Accepted(_) => &mut states.accepted,
-                Decision::Rejected => &mut states.rejected,
-                Decision::None => &mut states.undecided,
-            };
-            list.push(resource_name(claim));
-        }
-        states
-    }
-}
-
-enum Decision<'a> {
-    /// With the item of `status.appliedPermissionClaims`.
-    Accepted(&'a Value),
-    Rejected,
-    None,
-}
-
-/// A decision that names another identity than the claim does not count, as on the server.
-fn decision<'a>(binding: &'a Value, claim: &Value) -> Decision<'a> {
-    let decides =
-        |own: &Value| is_same(own, claim) && ["", text(&claim["identityHash"])].contains(&text(&own["identityHash"]));
-    match about(items(&binding["status"]["appliedPermissionClaims"]), claim) {
-        Some(applied) => Decision::Accepted(applied),
-        None if items(&binding["spec"]["permissionClaims"]).iter().any(decides) => Decision::Rejected,
-        None => Decision::None,
-    }
 }
 
 /// Describes the resources that a binding serves, and the decision on each permission claim.

@@ -1,6 +1,7 @@
 //! `hanse api catalog`, and claims in plain words.
 
 use hanse_delivery::plan::Plan;
+use hanse_schema::export::decision::resource_name;
 use hanse_schema::value::{items, text};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -108,12 +109,6 @@ pub(super) fn is_well_named(claim: &Value) -> bool {
     };
     let (resource, group) = (text(&claim["resource"]), text(&claim["group"]));
     is_label(resource) && resource != "all" && (group.is_empty() || group.split('.').all(is_label))
-}
-
-/// `<plural>.<group>` of a claim, or of an offered or bound resource.
-pub(super) fn resource_name(entry: &Value) -> String {
-    let plural = text(entry.get("resource").unwrap_or(&entry["name"]));
-    format!("{plural}.{}", text(&entry["group"])).trim_end_matches('.').to_owned()
 }
 
 /// The deduplicated messages of the conditions with severity `Error`.

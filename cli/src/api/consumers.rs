@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use hanse_schema::export::condition;
+use hanse_schema::export::decision::{ClaimStates, resource_name};
 use hanse_schema::value::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::bind::ClaimStates;
-use super::catalog::{self, APIS, resource_name};
+use super::catalog::{self, APIS};
 use super::{objects, status};
 use crate::client::ClientError;
 use crate::kube::Kube;

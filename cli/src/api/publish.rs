@@ -3,12 +3,13 @@
 use std::io::Write;
 
 use clap::Args;
+use hanse_schema::export::decision::resource_name;
 use hanse_schema::patch::strategic::listed;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::catalog::{self, APIS, explained, problems, resource_name};
+use super::catalog::{self, APIS, explained, problems};
 use super::from_cluster::{FromCluster, Offer};
 use super::manifests::Manifests;
 use super::{difference, roles};

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_schema::export::EXPORT_ROLES;
+use hanse_schema::export::decision::resource_name;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
-
-use super::catalog::resource_name;
 
 /// Each includes those before it.
 const ROLES: [&str; 3] = ["view", "edit", "admin"];

@@ -2,11 +2,12 @@
 
 use clap::Args;
 use hanse_schema::export::condition;
+use hanse_schema::export::decision::{ClaimStates, resource_name};
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
-use super::bind::{ClaimStates, provider_of, reference};
-use super::catalog::{APIS, problems, resource_name};
+use super::bind::{provider_of, reference};
+use super::catalog::{APIS, problems};
 use super::delivery;
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped};

@@ -4,12 +4,13 @@ use clap::Args;
 use hanse_delivery::annotation;
 use hanse_delivery::record::{CLUSTER, KEEP, keeps};
 use hanse_schema::export::condition;
+use hanse_schema::export::decision::{ClaimStates, resource_name};
 use hanse_schema::value::{items, text};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::bind::{ClaimStates, provider_of};
-use super::catalog::{APIS, resource_name};
+use super::bind::provider_of;
+use super::catalog::APIS;
 use super::{delivery, objects, status};
 use crate::client::ClientError;
 use crate::kube::{Kube, escaped, unless};

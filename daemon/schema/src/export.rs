@@ -4,6 +4,7 @@
 
 pub mod change;
 pub mod conversion;
+pub mod decision;
 pub(crate) mod names;
 pub(crate) mod v1alpha1;
 pub(crate) mod validate;
