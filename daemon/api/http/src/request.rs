@@ -10,16 +10,17 @@
 //! /<kubernetes path>                               at the host: discovery, OpenAPI, version, health
 //! ```
 
+mod cluster_text;
 mod probe;
 
 use std::borrow::Cow;
 
-use hanse_base::id::{ClusterId, is_segment};
-use hanse_schema::workspace_mark::is_name_part;
+use hanse_base::id::ClusterId;
 
 use crate::lifecycle::{Lifecycle, STAGES};
 use crate::query::{Plus, Query, percent_decode};
 use crate::status::ApiError;
+pub use cluster_text::ClusterText;
 pub use probe::Probe;
 
 /// The scope that a path addresses.
@@ -31,40 +32,6 @@ pub enum Target {
     Cluster(ClusterText),
     /// All logical clusters of the group: `/clusters/*`.
     Wildcard,
-}
-
-/// The validated path segment after `/clusters/`: a logical cluster's id, or a workspace path that begins with one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClusterText(String);
-
-impl ClusterText {
-    /// Checks the grammar: segments joined by `:`, or a `system:` name. After `user:`, the parts may be those of a
-    /// user's name, as far as a URL takes them unescaped.
-    ///
-    /// # Errors
-    /// 400 with the rule.
-    pub fn new(text: &str) -> Result<Self, ApiError> {
-        let is_home = || text.strip_prefix("user:").is_some_and(|rest| rest.split(':').all(is_name_part));
-        if text.len() <= CLUSTER_TEXT_BYTES_MAX && (text.split(':').all(is_segment) || is_home()) {
-            return Ok(Self(text.to_owned()));
-        }
-        let shown: String = text.chars().take(80).collect();
-        Err(ApiError::BadRequest(format!(
-            "invalid logical cluster {shown:?}: it must be segments of lower case letters, digits and '-', joined by ':'"
-        )))
-    }
-
-    /// The text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// The id, if the text is an id rather than a path: one segment, or anything that begins with `system:`.
-    #[must_use]
-    pub fn id(&self) -> Option<ClusterId> {
-        ClusterId::new(&self.0).ok()
-    }
 }
 
 /// The Kubernetes verb of a resource request.
@@ -259,8 +226,6 @@ pub const EXPORT_SERVICE: &str = "/services/apiexport/";
 pub const CACHE_SERVICE: &str = "/services/replication/";
 /// The URL prefix of the virtual workspaces of bound schemas.
 const SCHEMA_SERVICE: &str = "/services/apiresourceschema/";
-/// Maximum length of the segment after `/clusters/`. A longer workspace path cannot be used in a URL.
-const CLUSTER_TEXT_BYTES_MAX: usize = 4096;
 
 impl Request {
     /// Parses a method, a path and a query (without `?`).
@@ -363,7 +328,7 @@ fn split_lifecycle(path: &str) -> Result<(Option<Lifecycle>, &str), ApiError> {
         return Ok((None, path));
     };
     let (of_type, rest) = rest.split_at(rest.find("/clusters/").ok_or(ApiError::NoSuchPath)?);
-    Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.0 }), rest))
+    Ok((Some(Lifecycle { stage, of_type: ClusterText::new(&decode_segment(of_type)?)?.as_str().to_owned() }), rest))
 }
 
 /// Takes the virtual workspace of an export or of a cached resource off the path.
