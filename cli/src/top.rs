@@ -9,7 +9,7 @@ use crate::output::Form;
 use crate::table;
 use crate::workspace_path::resolve;
 
-const FIGURES: [&str; 6] = ["bytes", "objects", "workspaces", "published-bytes", "requests", "refusals"];
+const FIGURES: [&str; 7] = ["bytes", "objects", "workspaces", "published-bytes", "requests", "refusals", "budget"];
 
 #[derive(Debug, Args)]
 pub(crate) struct Top {
@@ -51,6 +51,9 @@ fn shown(answer: &Value, form: Form) -> String {
     if form == Form::Wide || answer["by"] == "published-bytes" {
         columns.insert(4, ("PUBLISHED", "publishedBytes"));
     }
+    if answer["by"] == "budget" {
+        columns.insert(2, ("BUDGET", "budget"));
+    }
     let headers: Vec<&str> = columns.iter().map(|(header, _)| *header).collect();
     let items = answer["items"].as_array().into_iter().flatten();
     let rows: Vec<Vec<String>> =
@@ -65,6 +68,9 @@ fn shown(answer: &Value, form: Form) -> String {
 }
 
 fn cell(item: &Value, field: &str) -> String {
+    if let [Some(used), Some(limit)] = ["used", "limit"].map(|part| item[field][part].as_u64()) {
+        return format!("{}% of {}", u128::from(used) * 100 / u128::from(limit.max(1)), cell(&item[field], "measure"));
+    }
     match item[field].as_u64() {
         Some(amount) if matches!(field, "bytes" | "publishedBytes") => table::bytes(amount),
         Some(amount) => amount.to_string(),
@@ -93,6 +99,8 @@ mod tests {
             "incomplete: region us is out of reach; see `hanse status`\n",
         ];
         assert_eq!(shown(&answer, Form::Table), lines.concat());
+        let full = json!({"by": "budget", "items": [{"budget": {"measure": "objects", "used": 7, "limit": 8}}]});
+        assert!(shown(&full, Form::Table).contains("87% of objects"));
         assert!(shown(&answer, Form::Wide).contains("2.0 KiB   17 B"));
     }
 }

@@ -5,6 +5,7 @@
 //!
 //! Reading order: `report`, this file.
 
+mod budgets;
 pub(crate) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +61,8 @@ pub(crate) async fn respond(services: &Services, request: &Request, top: &Cluste
         return Err(ApiError::NoSuchPath);
     }
     let (by, limit) = parameters(&request.query)?;
-    let subtrees = request.query.optional_flag("subtrees") == Some(true);
+    let is_by_budget = request.query.text("by") == budgets::BY;
+    let subtrees = is_by_budget || request.query.optional_flag("subtrees") == Some(true);
     let (sources, count, mut missing) = (sources(services), limit * CANDIDATES_PER_ROW, Missing::new());
 
     // All daemons of a region hold the same objects, but each has served other requests.
@@ -70,12 +72,29 @@ pub(crate) async fn respond(services: &Services, request: &Request, top: &Cluste
     keep_largest(&mut candidates, by, count);
 
     let asked: Vec<&Source> = sources.iter().collect();
-    let question = Question { wanted: Wanted::These(candidates.into_iter().map(|(id, _)| id).collect()), ..question };
+    let (state, defaults) = (services.federation.local().read_local(), &services.workspaces.budgets);
+    let mut ids: Vec<ClusterId> = candidates.into_iter().map(|(id, _)| id).collect();
+    if is_by_budget {
+        ids = budgets::candidates(&state, top, defaults, ids, count).await;
+    }
+    let question = Question { wanted: Wanted::These(ids), ..question };
     let mut rows = gather(services, &asked, &question, &mut missing).await;
-    keep_largest(&mut rows, by, limit);
+    if is_by_budget {
+        budgets::keep_fullest(&mut rows, &state, defaults, limit);
+    } else {
+        keep_largest(&mut rows, by, limit);
+    }
 
     let state = services.federation.local().read_local();
-    let items: Vec<Value> = rows.iter().map(|(id, figures)| item(&state, id, figures)).collect();
+    let item = |(id, figures): &(ClusterId, Figures)| {
+        let mut item = item(&state, id, figures);
+        if let Some(fullest) = budgets::of_row(&state, id, figures, defaults).filter(|_| subtrees) {
+            item["budget"] = json!(fullest);
+        }
+        item
+    };
+    let items: Vec<Value> = rows.iter().map(item).collect();
+    let by = if is_by_budget { json!(budgets::BY) } else { json!(by) };
     let incomplete: Vec<Value> = missing
         .into_iter()
         .map(|((region, daemon), reason)| {
@@ -86,10 +105,14 @@ pub(crate) async fn respond(services: &Services, request: &Request, top: &Cluste
     Ok(json_page(page.to_string().into()))
 }
 
+/// An order by budget takes the leaders by bytes as candidates, too.
 fn parameters(query: &Query) -> Result<(By, usize), ApiError> {
-    let Ok(by) = serde_json::from_value::<By>(query.get("by").unwrap_or("bytes").into()) else {
+    let Ok(by) =
+        serde_json::from_value::<By>(query.get("by").filter(|by| *by != budgets::BY).unwrap_or("bytes").into())
+    else {
         return Err(ApiError::BadRequest(
-            "set the parameter by to bytes, objects, workspaces, published-bytes, requests or refusals".to_owned(),
+            "set the parameter by to bytes, objects, workspaces, published-bytes, requests, refusals or budget"
+                .to_owned(),
         ));
     };
     match usize::try_from(query.number("limit")?.unwrap_or(ROWS_DEFAULT)) {

@@ -13,7 +13,7 @@ use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::lifecycle::Controller;
 use crate::route::provider::{Provider, ProviderTarget};
 use crate::route::{agent, mounted, self_review};
-use hanse_api_authn::user::User;
+use hanse_api_authn::user::{ACCOUNT_PREFIX, User};
 use hanse_api_authz::decision::{DENIED, NO_ENTRY, Rights};
 use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::impersonation;
@@ -139,7 +139,12 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
     {
         return Err(ApiError::Unavailable("the workspace has just been mounted, please try again".to_owned()));
     }
-    if located.group != *services.federation.local().group() && (is_question || is_for_home(&authenticated.request)) {
+    // Any region can rank a subtree whose home is away. But only the home knows whether its service accounts still exist.
+    let stands_in = authenticated.request.kind == RequestKind::Top
+        && !services.policies.reaches(&located.group)
+        && !authenticated.user.name.starts_with(ACCOUNT_PREFIX);
+    let is_elsewhere = located.group != *services.federation.local().group() && !stands_in;
+    if is_elsewhere && (is_question || is_for_home(&authenticated.request)) {
         if !is_question {
             hide_from_strangers(services, authenticated, &located)?;
         }

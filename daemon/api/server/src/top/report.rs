@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use hanse_base::id::ClusterId;
+use hanse_store::budget::Measure;
 use hanse_store::budget::tally::Use;
 use hanse_store::state::State;
 use serde::{Deserialize, Serialize};
@@ -79,6 +80,17 @@ impl Figures {
             By::Requests => self.requests,
             By::Refusals => self.refusals,
         }
+    }
+
+    /// The use of a budget. `None` for the depth, which is no sum.
+    pub(super) fn used(&self, measure: Measure) -> Option<u64> {
+        Some(self.of(match measure {
+            Measure::Bytes => By::Bytes,
+            Measure::Objects => By::Objects,
+            Measure::Workspaces => By::Workspaces,
+            Measure::Published => By::PublishedBytes,
+            Measure::Depth => return None,
+        }))
     }
 
     /// The same without sizes.

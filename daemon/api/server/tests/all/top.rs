@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, synchronize};
-use crate::tenants::{ACME, GLOBEX, SHOP, WORKSPACES, named, tenants};
+use crate::tenants::{ACME, GLOBEX, SHOP, WORKSPACES, named, publish, tenants};
 
 async fn top(region: &Region, query: &str) -> Value {
     region.get_by("alice", &format!("{ACME}/top?{query}")).await.expect(200)
@@ -106,4 +106,34 @@ async fn a_region_that_does_not_answer_is_named() {
     let page = top(&all[0], "").await;
     assert_eq!(paths(&page), ["root:acme"]);
     assert_eq!(page["incomplete"], json!([{"region": "us", "daemon": null, "reason": "is out of reach"}]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_region_ranks_a_subtree_whose_home_is_away() {
+    let all = tenants().await;
+    let token = all[0].account_token(ACME).await;
+    all[0].grant(ACME, "@system:serviceaccounts", "cluster-admin").await;
+    publish(&all).await;
+    all[1].get_by(&token, &format!("{ACME}/top")).await.expect(200);
+    all[0].link.cut.store(true, Ordering::Relaxed);
+    let page = top(&all[1], "").await;
+    assert_eq!((paths(&page)[0], &page["incomplete"][0]["region"]), ("root:acme:shop", &json!("eu")));
+    all[1].get_by("bob", &format!("{ACME}/top")).await.expect(403);
+    all[1].get_by(&token, &format!("{ACME}/top")).await.expect(503);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_small_subtree_near_its_budget_goes_before_a_large_one() {
+    let all = tenants().await;
+    let large = json!({"metadata": {"name": "large"}, "data": {"k": "v".repeat(500_000)}});
+    all[1].post(&format!("{GLOBEX}{MAPS}"), &large).await.expect(201);
+    let budget = json!({"metadata": {"annotations": {"budget.hanse.dev/workspaces": "2"}}});
+    all[0].merge(&format!("{WORKSPACES}/acme"), &budget).await.expect(200);
+    let page = all[0].get("/top?by=budget").await.expect(200);
+    assert_eq!(paths(&page), ["root:acme", "root:globex", "root:acme:shop"]);
+    assert_eq!(page["items"][0]["budget"], json!({"measure": "workspaces", "used": 1, "limit": 2}));
+    assert_eq!(
+        json!([page["by"], page["subtrees"], page["items"][1]["budget"]["measure"]]),
+        json!(["budget", true, "bytes"])
+    );
 }
