@@ -294,6 +294,9 @@ pub(crate) struct TreeStatus {
     /// The first few logical clusters of which its region keeps a parcel for the operator.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) parcels: Vec<String>,
+    /// The first few moves away from its region, each as `/clusters/PATH/move` reports it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) moves: Vec<serde_json::Value>,
 }
 
 /// The copy of one other group's access rules and types.

@@ -55,6 +55,9 @@ use crate::replica::notice::Statement;
 use crate::replica::workspace_tree::{PAGE_NODES_MAX, ignored_rows, walk};
 use crate::status::{CertificateStatus, CopyStatus, DaemonStatus, Follower, LinkStatus, Question, TreeStatus};
 
+/// The moves that a status names.
+const MOVES_MAX: usize = 20;
+
 /// Collects status and handles admin requests.
 pub(crate) struct Overview {
     config: Arc<Config>,
@@ -195,6 +198,7 @@ impl Overview {
                 ignored_rows: ignored_rows(&view),
                 partings: self.history.partings(),
                 parcels: custody::kept_parcels(&view),
+                moves: hanse_api_workspace::handover::departures(&view).take(MOVES_MAX).collect(),
             }),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),
             learners: raft.learners.iter().map(|daemon| daemon.0).collect(),

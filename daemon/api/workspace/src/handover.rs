@@ -36,6 +36,13 @@ use tokio::time::timeout;
 pub use order::order;
 pub use target::respond;
 
+/// The reports of the moves away from this region that are under way.
+pub fn departures(state: &State) -> impl Iterator<Item = serde_json::Value> {
+    let leaving =
+        state.transits().into_iter().filter(|(_, own)| matches!(own.phase, Phase::Offered { .. } | Phase::Left));
+    leaving.map(|(id, _)| order::report(state, &id))
+}
+
 /// The path at which a target takes its source's requests. The listener does not serve it to clients.
 pub const TARGET: &str = "/tree/v1/handover";
 /// The most workspaces that a region copies at a time.
