@@ -148,7 +148,8 @@ fn of_kubernetes() -> Vec<(&'static str, Vec<Rule>)> {
                 on("create", "authentication.k8s.io", "selfsubjectreviews"),
                 paths(
                     "get",
-                    "/access/workspaces /access/exports /access/bindings /access/who-can /access/agents /budget",
+                    "/access/workspaces /access/tree /access/exports /access/consumers /access/bindings /access/who-can \
+                     /access/agents /budget",
                 ),
             ],
         ),

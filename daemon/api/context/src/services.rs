@@ -13,6 +13,8 @@ use crate::metrics::Metrics;
 use crate::provider_watches::ProviderWatches;
 use crate::traffic::Traffic;
 use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::oidc::key_set::KeySet;
+use hanse_api_authn::oidc::login::LoginIssuer;
 use hanse_api_authn::token::{Issuer, workspace_issuer};
 use hanse_api_authn::user::User;
 use hanse_api_authz::people::People;
@@ -82,6 +84,17 @@ pub struct Services {
 }
 
 impl Services {
+    /// The issuers that have a public client: those of the operator's file, and those of the federation.
+    pub fn login_issuers(&self) -> Vec<LoginIssuer> {
+        self.authenticator.login_issuers(self.people.issuers().into_iter().filter_map(|issuer| issuer.login.clone()))
+    }
+
+    /// The keys of all issuers of the file and of the federation.
+    pub fn key_sets(&self) -> Vec<Arc<KeySet>> {
+        let of_federation = self.people.issuers().into_iter().flat_map(|issuer| issuer.jwt.key_sets());
+        self.authenticator.key_sets().into_iter().chain(of_federation).collect()
+    }
+
     /// Authenticates a token with the issuers that the workspace's type names.
     pub async fn workspace_user(&self, cluster: &ClusterId, token: &str) -> Option<User> {
         let state = self.federation.local().read_local();

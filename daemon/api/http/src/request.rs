@@ -151,6 +151,10 @@ pub enum RequestKind {
     MyWorkspaces,
     /// `/access/exports`: the exports that the sender may bind or serve.
     MyExports,
+    /// `/access/tree`: the workspaces that the sender may access, as a tree.
+    MyTree,
+    /// `/access/consumers`: the bindings of an export that the sender serves, in all regions.
+    MyConsumers,
     /// `/access/regions`: the addresses of the federation's regions.
     Regions,
     /// `/access/login`: the issuers at which a user can log in.
@@ -177,6 +181,14 @@ pub enum RequestKind {
     Agent(String, AgentVerb),
     /// Anything below the path of a mounted cluster.
     Mounted,
+}
+
+impl RequestKind {
+    /// Whether this is a query that checks the RBAC of each workspace itself.
+    #[must_use]
+    pub fn spans_workspaces(&self) -> bool {
+        matches!(self, Self::MyWorkspaces | Self::MyExports | Self::MyTree | Self::MyConsumers)
+    }
 }
 
 /// An agent's request in the protocol of `hanse_tunnel`.
@@ -430,6 +442,8 @@ fn kind_of(method: &http::Method, target: &Target, segments: &[&str], query: &Qu
         ["openid", "v1", "jwks"] => RequestKind::OpenId(OpenIdPath::Keys),
         ["access", "workspaces"] => RequestKind::MyWorkspaces,
         ["access", "exports"] => RequestKind::MyExports,
+        ["access", "tree"] => RequestKind::MyTree,
+        ["access", "consumers"] => RequestKind::MyConsumers,
         ["access", "regions"] => RequestKind::Regions,
         ["access", "login"] if *target == Target::Host => RequestKind::Login,
         ["access", "agents"] => RequestKind::AgentPlace,

@@ -1,6 +1,7 @@
 //! Routes a request to the home of its logical cluster: serves it here, or forwards it to another region.
 
 mod access_pages;
+mod access_tree;
 mod action;
 pub mod admin;
 mod agent;
@@ -8,6 +9,7 @@ mod any_schema;
 pub(crate) mod attribution;
 pub(crate) mod authenticated_request;
 pub(crate) mod authorization;
+mod consumers;
 mod documents;
 mod forwarding;
 mod inactive;
@@ -15,6 +17,7 @@ mod ledger;
 mod lifecycle;
 pub(crate) mod mounted;
 mod moves;
+mod paging;
 pub(crate) mod passage;
 mod passing;
 pub(crate) mod people;
@@ -198,7 +201,13 @@ async fn route_non_resource(
         (RequestKind::MyWorkspaces, _) => {
             Box::pin(access_pages::my_workspaces(services, &authenticated.user, &authenticated.request.query)).await
         }
-        (RequestKind::MyExports, _) => Box::pin(access_pages::my_exports(services, &authenticated.user)).await,
+        (RequestKind::MyExports, _) => {
+            Box::pin(access_pages::my_exports(services, &authenticated.user, &authenticated.request.query)).await
+        }
+        (RequestKind::MyTree, _) => {
+            Box::pin(access_tree::respond(services, &authenticated.user, &authenticated.request.query)).await
+        }
+        (RequestKind::MyConsumers, _) => Box::pin(consumers::respond(services, &authenticated)).await,
         (RequestKind::Regions, _) => Ok(access_pages::regions(services)),
         (RequestKind::Login, _) => Ok(access_pages::login(services, &authenticated.user)),
         (RequestKind::Top, RouteTarget::Here(located)) => {

@@ -14,7 +14,6 @@ use tokio::time::sleep;
 use crate::api::Api;
 pub use crate::route::people::commands::Entry;
 use crate::route::people::commands::{add, list, remove};
-use hanse_api_authn::oidc::key_set::KeySet;
 use hanse_api_publication::{copy, excerpt};
 
 /// The interval for looking for keys that are due, while there are issuers.
@@ -64,7 +63,7 @@ impl Api {
     pub async fn check_issuers(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let rounds = async {
             loop {
-                self.key_sets().iter().for_each(|keys| keys.check(self.services.clock.wall_ms()));
+                self.services.key_sets().iter().for_each(|keys| keys.check(self.services.clock.wall_ms()));
                 sleep(LOOK_EVERY).await;
                 self.until_there_are_issuers().await;
             }
@@ -99,16 +98,11 @@ impl Api {
     /// The error of each issuer's last fetch, by its URL.
     #[must_use]
     pub fn issuer_errors(&self) -> BTreeMap<String, String> {
-        self.key_sets().iter().filter_map(|keys| keys.failure()).collect()
+        self.services.key_sets().iter().filter_map(|keys| keys.failure()).collect()
     }
 
     pub(super) fn write_failing(&self, out: &mut Exposition) {
         out.sample(&FAILING, &["issuer"], self.issuer_errors().len() as u64);
         out.sample(&FAILING, &["token-webhook"], self.services.authenticator.is_webhook_failing().into());
-    }
-
-    fn key_sets(&self) -> Vec<Arc<KeySet>> {
-        let of_federation = self.services.people.issuers().into_iter().flat_map(|issuer| issuer.jwt.key_sets());
-        self.services.authenticator.key_sets().into_iter().chain(of_federation).collect()
     }
 }

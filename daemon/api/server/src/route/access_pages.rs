@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_delivery::plan::{PLAN, Plan};
 use hanse_delivery::record;
+use hanse_schema::export::decision::resource_name;
 use hanse_schema::export::{BINDINGS, resource_of};
 use hanse_schema::value::items;
 use hanse_schema::workspace_mark;
@@ -13,6 +14,7 @@ use hanse_store::state::State;
 use serde_json::{Value, json};
 
 use crate::route::authenticated_request::AuthenticatedRequest;
+use crate::route::paging::{self, Paging};
 use hanse_api_authn::user::User;
 use hanse_api_authz::decision::{Rights, grants};
 use hanse_api_authz::policies::Freshness;
@@ -42,7 +44,7 @@ const SLICE: usize = 64;
 /// token is the last id of a page.
 pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Query) -> Result<Response, ApiError> {
     let limit = query.number("limit")?.and_then(|limit| usize::try_from(limit).ok()).filter(|limit| *limit > 0);
-    let mut after = match query.text("continue") {
+    let after = match query.text("continue") {
         "" => None,
         token => Some(ClusterId::new(token).or(Err(ApiError::BadRequest(
             "the continue token is not valid: give metadata.continue of the previous page".to_owned(),
@@ -50,21 +52,7 @@ pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Quer
     };
     let state = services.federation.local().read_linearizable().await?;
     let incomplete = too_old(services, &state, user);
-    let mut found = Vec::new();
-    while limit.is_none_or(|limit| found.len() <= limit) {
-        let mut slice = services.policies.candidates(&state, user, after.as_ref(), SLICE).await;
-        for id in &slice {
-            let Some(group) = state.home_of(id).filter(|group| !incomplete.contains(*group)) else { continue };
-            if user.is_administrator() || Rights::of(user, &services.policies.held(&state, id)).may_enter() {
-                found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
-            }
-        }
-        if slice.len() < SLICE {
-            break;
-        }
-        after = slice.pop();
-        tokio::task::yield_now().await;
-    }
+    let mut found = enterable(services, &state, user, &incomplete, after, limit.unwrap_or(usize::MAX)).await;
     let mut page = json!({"items": [], "incomplete": incomplete});
     if let Some(limit) = limit {
         page["metadata"] = if found.len() > limit { json!({"continue": found[limit - 1].1}) } else { json!({}) };
@@ -80,6 +68,34 @@ pub(super) async fn my_workspaces(services: &Services, user: &User, query: &Quer
     };
     page["items"] = found.iter().map(entry).collect();
     Ok(json_page(page.to_string().into()))
+}
+
+/// The path, id and home of the workspaces after an id that the user may enter, by id. It stops soon after it has more
+/// than `limit`. A workspace without a path has its id in that place.
+pub(super) async fn enterable<'a>(
+    services: &Services,
+    state: &'a State,
+    user: &User,
+    skipped: &BTreeSet<GroupId>,
+    mut after: Option<ClusterId>,
+    limit: usize,
+) -> Vec<(String, ClusterId, &'a GroupId)> {
+    let mut found = Vec::new();
+    while found.len() <= limit {
+        let mut slice = services.policies.candidates(state, user, after.as_ref(), SLICE).await;
+        for id in &slice {
+            let Some(group) = state.home_of(id).filter(|group| !skipped.contains(*group)) else { continue };
+            if user.is_administrator() || Rights::of(user, &services.policies.held(state, id)).may_enter() {
+                found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
+            }
+        }
+        if slice.len() < SLICE {
+            break;
+        }
+        after = slice.pop();
+        tokio::task::yield_now().await;
+    }
+    found
 }
 
 /// Lists the regions with their addresses, because tenants may not list Shards. A region that is away is listed; one
@@ -102,8 +118,7 @@ pub(super) fn region_list(services: &Services) -> Vec<Value> {
 /// Tells `hanse login` where to log in, and which authority verifies this API. The sender's name confirms a login, also
 /// while the home of `root` is away.
 pub(super) fn login(services: &Services, user: &User) -> Response {
-    let of_federation = services.people.issuers().into_iter().filter_map(|issuer| issuer.login.clone());
-    let issuers = services.authenticator.login_issuers(of_federation);
+    let issuers = services.login_issuers();
     let mut page = json!({"issuers": issuers, "certificateAuthority": services.root_ca, "user": user.name});
     // The regions name the contexts, which `hanse` checks before the login. Without an issuer they stay private.
     if !items(&page["issuers"]).is_empty() {
@@ -127,8 +142,12 @@ async fn providers(services: &Services, state: &State, user: &User) -> Vec<Clust
     found.into_iter().collect()
 }
 
-/// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list. It has no pages.
-pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Response, ApiError> {
+/// Like [`my_workspaces`], for the exports that the user may bind, or whose content the user may list. Without
+/// `limit`, one response has all.
+pub(super) async fn my_exports(services: &Services, user: &User, query: &Query) -> Result<Response, ApiError> {
+    let (paging, may) = (Paging::of(query)?, paging::word(query, "may", &["bind", "serve"])?);
+    let limit = query.get("limit").map_or(usize::MAX, |_| paging.limit);
+    let after = paging.after.rsplit_once('/').unwrap_or_default();
     let state = services.federation.local().read_linearizable().await?;
     let (incomplete, urls) = (too_old(services, &state, user), region_urls(&state));
     let url_of = |view: RegionView| {
@@ -136,7 +155,7 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
         Some((view.region.to_string(), url))
     };
     let regions: Vec<(String, String)> = services.federation.regions().into_iter().filter_map(url_of).collect();
-    let mut found = BTreeMap::new();
+    let (mut found, mut total) = (BTreeMap::new(), 0_usize);
     for id in providers(services, &state, user).await {
         tokio::task::coop::consume_budget().await;
         let Some(group) = state.home_of(&id).filter(|group| !incomplete.contains(*group)) else { continue };
@@ -150,12 +169,20 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
             let name = key.name();
             let content = Action { verb: "list", subresource: "content", ..Action::bind(name) };
             let [binds, serves] = [Action::bind(name), content].map(|action| Rights::of(user, &policy).grant(&action));
-            let Some(export) = policy.object(EXPORTS, name).filter(|_| binds || serves) else { continue };
+            let is_wanted = binds && may != "serve" || serves && may != "bind";
+            let Some(export) = policy.object(EXPORTS, name).filter(|_| is_wanted) else { continue };
             let path = state.tree().path(&id).unwrap_or_else(|| id.to_string());
+            let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
+            if !resources.iter().map(resource_name).chain([format!("{path}:{name}")]).any(|own| paging.finds(&own)) {
+                continue;
+            }
+            total += 1;
+            if (&*path, name) <= after {
+                continue;
+            }
             let endpoint = |url: &String| format!("{url}{EXPORT_SERVICE}{id}/{name}");
             let endpoints: Vec<String> = urls.iter().map(endpoint).collect();
             let regions: BTreeMap<_, _> = regions.iter().map(|(region, url)| (region, endpoint(url))).collect();
-            let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
             let mut entry = json!({
                 "path": path, "cluster": id, "name": name, "region": group, "resources": resources, "claims": claims,
                 "endpoints": endpoints, "regions": regions, "binds": binds, "serves": serves,
@@ -164,9 +191,18 @@ pub(super) async fn my_exports(services: &Services, user: &User) -> Result<Respo
                 entry["delivery"] = json!(plan);
             }
             found.insert((path, name.to_owned()), entry);
+            if found.len() - 1 > limit {
+                found.pop_last();
+            }
         }
     }
-    Ok(json_page(json!({"items": Vec::from_iter(found.values()), "incomplete": incomplete}).to_string().into()))
+    let mut page = json!({"items": Vec::from_iter(found.values().take(limit)), "incomplete": incomplete});
+    if limit < usize::MAX {
+        let last = found.keys().nth(limit - 1).filter(|_| found.len() > limit);
+        page["metadata"] = paging::metadata(last.map(|(path, name)| format!("{path}/{name}")).as_deref());
+        page["total"] = total.into();
+    }
+    Ok(json_page(page.to_string().into()))
 }
 
 /// Lists the APIBindings with a resource that the user may list, in the query's `namespace` or in all. Whoever orders
@@ -200,7 +236,8 @@ pub(super) async fn my_bindings(
     Ok(json_page(json!({"items": found}).to_string().into()))
 }
 
-fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId> {
+/// The regions whose copy is too old or lagging to decide about this user.
+pub(super) fn too_old(services: &Services, state: &State, user: &User) -> BTreeSet<GroupId> {
     let others = services.federation.regions().into_iter().filter(|region| !region.local && !user.is_administrator());
     let policies = &services.policies;
     let is_outdated = |group: &GroupId| {

@@ -121,7 +121,7 @@ async fn decide(services: &Services, authenticated: &mut AuthenticatedRequest<'_
         return Box::pin(of_provider(services, authenticated, desired.as_ref())).await;
     }
     // These queries check the RBAC of every workspace, and need no permission in `root`.
-    if matches!(authenticated.request.kind, RequestKind::MyWorkspaces | RequestKind::MyExports) && desired.is_none() {
+    if authenticated.request.kind.spans_workspaces() && desired.is_none() {
         return Ok(Permit::to(RouteTarget::Host));
     }
     // The response is the same for every user.

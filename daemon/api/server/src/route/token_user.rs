@@ -93,7 +93,8 @@ pub(crate) fn explained(refusal: ApiError, why: &TokenError, warnings: &RefusalW
 /// Whether a provider's service account is in a usable copy of its region's publications. Its controllers then do not
 /// depend on that region, neither at the export's URL nor when they look that URL up.
 fn is_published(services: &Services, bearer: &Bearer, request: &Request, origin: &ClusterLocation) -> bool {
-    let is_of_provider = request.export.is_some() || request.kind == RequestKind::MyExports;
+    let is_of_provider =
+        request.export.is_some() || matches!(request.kind, RequestKind::MyExports | RequestKind::MyConsumers);
     let Some((name, uid)) = bearer.unbound_account().filter(|_| is_of_provider) else { return false };
     let state = services.federation.local().read_local();
     let account =

@@ -5,6 +5,7 @@ mod bound_schemas;
 mod budgets;
 mod caches;
 mod claims;
+mod consumers;
 mod copies;
 mod costs;
 mod crd_watch;

@@ -9,6 +9,7 @@ mod hook;
 mod access;
 mod access_growth;
 mod access_table;
+mod access_tree;
 mod apiserver_metrics;
 mod audit;
 mod away;
