@@ -53,8 +53,15 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         assert!(seed > 1 || run(seed, &shape, 0).unwrap().trace == report.trace, "two runs differ: {again} --twice");
         verbs.extend(report.verbs.into_keys());
     }
-    let of_workspaces =
-        ["delete", "move", "revoke", "restore a region", "read consumers' Secrets", "read as provider refused"];
+    let of_workspaces = [
+        "delete",
+        "move",
+        "revoke",
+        "restore a region",
+        "read consumers' Secrets",
+        "read as provider refused",
+        "see consumers in the console",
+    ];
     let of_people = ["add a user under a reused name", "remove a user", "a user gets in", "a user is refused"];
     for verb in of_workspaces.into_iter().chain(of_people) {
         assert!(verbs.contains(verb), "no seed does this: {verb}");

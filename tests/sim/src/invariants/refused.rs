@@ -44,13 +44,25 @@ impl Moment {
 /// # Errors
 /// The model denies the read.
 pub fn entered(model: &Model, user: &str, id: &str, moment: Moment) -> Result<(), Broken> {
+    reached(model, user, id, moment, false)
+}
+
+/// Checks a workspace that a user's tree has shown. It may be inactive.
+///
+/// # Errors
+/// As for [`entered`].
+pub fn listed(model: &Model, user: &str, id: &str, moment: Moment) -> Result<(), Broken> {
+    reached(model, user, id, moment, true)
+}
+
+fn reached(model: &Model, user: &str, id: &str, moment: Moment, may_be_inactive: bool) -> Result<(), Broken> {
     let Some(one) = model.workspaces.get(id) else { return Ok(()) };
     let away = model.lost_regions.get(&one.region);
     let holds = |change| if away.is_some() { moment.outlives_copy(change) } else { moment.is_after(change) };
     let mut grants = one.grants.values().filter(|grant| grant.user == user);
     let why = if grants.all(|grant| grant.is_sure && grant.revoked.is_some_and(holds)) {
         "has no grant"
-    } else if one.surely_inactive_since().is_some_and(holds) {
+    } else if !may_be_inactive && one.surely_inactive_since().is_some_and(holds) {
         "meets an inactive workspace"
     } else if away.is_some_and(|since| moment.outlives_copy(*since)) {
         "has a grant in a copy that is too old"
@@ -60,17 +72,17 @@ pub fn entered(model: &Model, user: &str, id: &str, moment: Moment) -> Result<()
     broken("refused", format!("{user} {why}, and gets into {id} ({}) at {:?}", one.name, moment.at))
 }
 
-/// Checks a consumer's Secret that a provider could read through its export.
+/// Checks a consumer's Secret or binding that a provider could read through its export.
 ///
 /// # Errors
 /// The consumer never chose that provider, or is inactive.
 pub fn shown(model: &Model, provider: &str, consumer: &str) -> Result<(), Broken> {
     match model.workspaces.get(consumer) {
         Some(one) if !one.chosen.contains(provider) => {
-            broken("refused", format!("{provider} reads the Secrets of {consumer}, for which nobody has chosen it"))
+            broken("refused", format!("{provider} reads objects of {consumer}, for which nobody has chosen it"))
         }
         Some(one) if one.surely_inactive_since().is_some() => {
-            broken("refused", format!("{provider} reads the Secrets of {consumer}, which is inactive"))
+            broken("refused", format!("{provider} reads objects of {consumer}, which is inactive"))
         }
         _ => Ok(()),
     }

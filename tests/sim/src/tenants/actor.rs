@@ -131,7 +131,8 @@ impl Actor {
             103..106 => self.restore_workspace().await.map(|()| "restore a workspace"),
             106 => self.lose_region().await.map(|()| "lose a region"),
             107..109 => self.forge_row().await.map(|()| "forge a row"),
-            109..125 => self.read_in_workspace().await,
+            109..121 => self.read_in_workspace().await,
+            121..125 => self.look_at_console().await,
             _ => self.read_as_provider().await,
         };
         self.model.extend_open_orders();

@@ -29,6 +29,19 @@ impl Actor {
         Some(if secrets.is_empty() { "read as provider" } else { "read consumers' Secrets" })
     }
 
+    /// Asks what the console asks: for a user's tree, and for the consumers of an export.
+    pub(super) async fn look_at_console(&mut self) -> Option<&'static str> {
+        let (user, id) = self.user_and_workspace()?;
+        let (region, at, target) = (self.region(), self.now(), "/access/tree?limit=500".to_owned());
+        let (_, body) = self.concurrency[region].ask_as(user, "GET", target, &Value::Null).await.ok()?;
+        for shown in clusters_of(&json_of(&body)).filter(|shown| user != "admin" && *shown != "root") {
+            self.check(refused::listed(&self.model, user, shown, self.moment(at)));
+        }
+        let page = self.read(region, user, &id, format!("/access/consumers?export={id}:boats")).await?;
+        clusters_of(&page).for_each(|consumer| self.check(refused::shown(&self.model, &id, consumer)));
+        clusters_of(&page).next().map(|_| "see consumers in the console")
+    }
+
     /// The user who lost access first tries every region, once the denial must be in effect in a calm period.
     pub(super) async fn try_again(&mut self) {
         let now = self.now();
@@ -86,4 +99,8 @@ impl Actor {
 
 fn consumers_secrets(provider: &str) -> String {
     format!("/services/apiexport/{provider}/boats/clusters/*/api/v1/secrets")
+}
+
+fn clusters_of(page: &Value) -> impl Iterator<Item = &str> {
+    page["items"].as_array().into_iter().flatten().filter_map(|item| item["cluster"].as_str())
 }
