@@ -47,7 +47,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-proxy", &[]),
     ("hanse-agent", &["hanse-delivery", "hanse-proxy", "hanse-trust", "hanse-tunnel"]),
     ("hanse-usage", &[]),
-    ("hanse", &["hanse-agent", "hanse-backup", "hanse-delivery", "hanse-schema", "hanse-usage"]),
+    ("hanse-console", &[]),
+    ("hanse", &["hanse-agent", "hanse-backup", "hanse-console", "hanse-delivery", "hanse-schema", "hanse-usage"]),
     ("hanse-tests", &["hanse-base"]),
     (
         "hanse-sim",
@@ -100,6 +101,7 @@ const API_GROUND: &[&str] = &[
     "hanse-proxy",
     "hanse-tunnel",
     "hanse-delivery",
+    "hanse-console",
 ];
 /// The layers of a large crate, from the top: folders, and files that stand beside them. Each uses only those below it.
 const FOLDER_LAYERS: &[(&str, &[&str])] = &[
@@ -117,6 +119,7 @@ const FOLDER_LAYERS: &[(&str, &[&str])] = &[
             "api",
             "config",
             "access_log",
+            "console",
             "pages",
             "fairness",
             "health",
@@ -144,7 +147,7 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        if path.is_dir() && !name.starts_with('.') && name != "target" && name != "hanse-data" {
+        if path.is_dir() && !name.starts_with('.') && !["target", "hanse-data", "node_modules"].contains(&&*name) {
             sources(&path, found)?;
         } else if name.ends_with(".rs") {
             found.push(path);
@@ -276,8 +279,20 @@ fn paths_that_documents_name_exist() -> Result<()> {
                 && !word.contains([' ', '<', '*', ':', '$', '{', '='])
                 && !word.starts_with(['/', '.', '-']);
             let first = word.split('/').next().unwrap_or_default();
-            let ours = ["agent", "daemon", "raft", "sync", "cli", "tests", "jepsen", "systemd", "packaging", "docs"]
-                .contains(&first);
+            let ours = [
+                "agent",
+                "daemon",
+                "raft",
+                "sync",
+                "cli",
+                "console",
+                "tests",
+                "jepsen",
+                "systemd",
+                "packaging",
+                "docs",
+            ]
+            .contains(&first);
             ensure!(
                 !(looks_like_path && ours) || project().join(word).exists(),
                 "{document} names `{word}`, which is not there"

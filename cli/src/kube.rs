@@ -20,7 +20,7 @@ use crate::client::ClientError;
 use crate::kubeconfig::regions::Region;
 use crate::kubeconfig::{Context, Kubeconfig};
 pub(crate) use connection::block_on;
-pub(crate) use exchange::download;
+pub(crate) use exchange::{PROGRAM, download};
 
 const JSON: &str = "application/json";
 
@@ -196,11 +196,28 @@ impl Kube {
 
     fn request(&self, context: &Context, request: &exchange::Request<'_>) -> Result<Value, ClientError> {
         let response = exchange::send(&self.client(context, request.server)?, request)?;
-        // Resets the session, so that a long-running command reloads the kubeconfig and gets new credentials.
         if response.status() == StatusCode::UNAUTHORIZED {
-            *self.session() = Session { is_refused: true, ..Session::default() };
+            self.forget_credentials();
         }
         exchange::decode(request, &response)
+    }
+
+    /// The client of the region that answers, with its server's URL, for a caller that sends requests itself.
+    pub(crate) fn upstream(&self) -> Result<(Client, String), ClientError> {
+        let context = self.reached()?;
+        Ok((self.client(&context, context.server().0)?, context.server().0.to_owned()))
+    }
+
+    /// Gives up the connections to a server that has failed. The next request looks for a region that answers.
+    pub(crate) fn forget_server(&self, server: &str) {
+        let mut session = self.session();
+        session.reached.take_if(|reached| reached.server().0 == server);
+        session.clients.retain(|(known, _)| known != server);
+    }
+
+    /// Resets the session after a 401, so that a long-running command reloads the kubeconfig and gets new credentials.
+    pub(crate) fn forget_credentials(&self) {
+        *self.session() = Session { is_refused: true, ..Session::default() };
     }
 
     fn client(&self, context: &Context, server: &str) -> Result<Client, ClientError> {

@@ -133,7 +133,7 @@ impl Login {
     fn log_in(&self, server: &Context, registration: Registration) -> Result<(Session, String), ClientError> {
         let issuer = Issuer::discover(registration).map_err(ClientError::Refused)?;
         let by_device = issuer.endpoints.device_authorization_endpoint.is_some() && self.port.is_none();
-        let default = if by_device && !browser::is_available() { Method::Device } else { Method::Browser };
+        let default = if by_device && !crate::desktop::has_browser() { Method::Device } else { Method::Browser };
         let tokens = match self.method.unwrap_or(default) {
             Method::Browser => browser::log_in(&issuer, self.port.unwrap_or_default()),
             Method::Device => device::log_in(&issuer),

@@ -18,7 +18,9 @@ mod api;
 mod backup;
 mod client;
 mod completion;
+mod console;
 mod debug;
+mod desktop;
 mod distrust;
 mod evacuation;
 mod explain;
@@ -241,6 +243,12 @@ enum Command {
     /// limit, or for lack of disk or memory.
     #[command(after_help = "Examples:\n  hanse top :root --subtrees\n  hanse top root:acme --by requests --limit 5")]
     Top(top::Top),
+    /// Show the platform in a browser, as the user of your kubeconfig
+    ///
+    /// It prints the address of the page, and serves it on this machine until Ctrl-C. The page changes nothing. Whoever
+    /// has the address and reaches this machine's loopback can read what you can.
+    #[command(after_help = "Examples:\n  hanse console\n  hanse console --context us --port 8800 --no-open")]
+    Console(console::Console),
     /// Offer an API to other workspaces, bind one, or run a controller for each of its consumers
     Api(api::Api),
     /// Offer Kubernetes clusters as workspaces
@@ -328,6 +336,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,
         Command::Top(top) => show(&top.run(form)?)?,
+        Command::Console(console) => console.run()?,
         Command::Api(api) => show(&api.run(as_json)?)?,
         Command::Agent(agent) => show(&agent.run(as_json)?)?,
         Command::Manual(manual) => show(&manual.run(Arguments::command()).map_err(ClientError::Output)?)?,

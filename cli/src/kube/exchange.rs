@@ -18,7 +18,7 @@ use crate::client::ClientError;
 use crate::output::one_line;
 
 /// The value of `User-Agent`.
-pub(super) const PROGRAM: &str = concat!("hanse/", env!("CARGO_PKG_VERSION"));
+pub(crate) const PROGRAM: &str = concat!("hanse/", env!("CARGO_PKG_VERSION"));
 /// For a request with all its retries.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit of retries after a response with `Retry-After`, as in client-go.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
-use std::process::{Command, Stdio};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -31,11 +30,6 @@ const CONNECTIONS_MAX: usize = 32;
 
 type Query = BTreeMap<String, String>;
 
-/// Whether a browser can probably be shown on this machine.
-pub(super) fn is_available() -> bool {
-    ["BROWSER", "DISPLAY", "WAYLAND_DISPLAY"].into_iter().any(|name| variable(name).is_some())
-}
-
 /// Port 0 is a free one.
 pub(super) fn log_in(issuer: &Issuer, port: u16) -> Result<Tokens, String> {
     let endpoint = issuer.endpoints.authorization_endpoint.as_ref().filter(|url| url.starts_with("https://"));
@@ -56,7 +50,7 @@ pub(super) fn log_in(issuer: &Issuer, port: u16) -> Result<Tokens, String> {
     );
     say(&format!("Log in at {} in your browser. If none opens, visit", issuer.registration.url));
     say(&format!("  {url}"));
-    open(&url);
+    crate::desktop::open(&url);
     let late = "the browser has not returned in 10 minutes: try again, or give --method device";
     let query = block_on(async { timeout(LOGIN_TIMEOUT, receive(listener, state)).await.or(Err(late))? })?;
     let code = code(&query, &issuer.registration.url)?;
@@ -68,16 +62,6 @@ pub(super) fn log_in(issuer: &Issuer, port: u16) -> Result<Tokens, String> {
     ];
     let response = issuer.grant(&fields).map_err(|error| error.to_string())?;
     Tokens::read(&response, &issuer.registration, Some(&nonce), now_s())
-}
-
-/// Starts the browser, and leaves it running. If that fails, the user has the printed URL.
-fn open(url: &str) {
-    let mut browser = Command::new(variable("BROWSER").unwrap_or_else(|| "xdg-open".to_owned()));
-    drop(browser.arg(url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
-}
-
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Serves requests until one has this state. Returns its query.

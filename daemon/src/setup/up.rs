@@ -66,6 +66,7 @@ When it says `ready`:
   kubectl get workspaces
   kubectl --context us get workspaces
   hanse status
+  hanse console
 
 Ctrl-C ends all daemons. The data stays in the directory.";
 
@@ -321,7 +322,7 @@ fn next_steps(prepared: &PreparedDirectory) -> String {
         String::new()
     };
     format!(
-        "  export KUBECONFIG={}{}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n{kills}\nCtrl-C ends all daemons; the data stays.",
+        "  export KUBECONFIG={}{}\n  kubectl get workspaces\n{other}  hanse --data-dir {} status\n  # to see it in a browser: hanse console\n{kills}\nCtrl-C ends all daemons; the data stays.",
         quoted(&prepared.kubeconfig),
         path_assignment().unwrap_or_default(),
         quoted(&prepared.directory)

@@ -27,6 +27,7 @@ use crate::access_log::{self, CompletedRequest, LineLimit, RequestInfo};
 use crate::audit::Audit;
 use crate::audit::record::{Arrival, Record};
 use crate::config::ApiConfig;
+use crate::console;
 use crate::fairness::{Class, Fairness};
 use crate::health::Check;
 use crate::host_name;
@@ -73,6 +74,10 @@ use hanse_api_workspace::{arrival, distrust};
 /// Marks a request whose connection is one of those reserved for health probes and administrators.
 #[derive(Clone, Copy)]
 pub(super) struct ReservedConnection;
+
+/// Marks a request at the host name of a workspace.
+#[derive(Clone, Copy)]
+struct OwnHostName;
 
 /// The API server of one daemon.
 pub struct Api {
@@ -194,6 +199,7 @@ impl Api {
         let mut target = RequestTarget::of(&parts.uri, &parts.extensions);
         if let Some(named) = self.domain.as_ref().and_then(|domain| host_name::addressed(&parts, &target, domain)) {
             target = host_name::entered(&self.services.federation.local().read_local(), &named).unwrap_or(named);
+            parts.extensions.insert(OwnHostName);
         }
         let version = parts.version;
         self.services.metrics.request_bytes.add(body.announced());
@@ -232,11 +238,18 @@ impl Api {
         let accept = parts.headers.get(http::header::ACCEPT).cloned();
         let pretty = response::wants_pretty(target.split().1, &parts.headers);
         let head_only = parts.method == http::Method::HEAD;
-        let response = self.attempt(parts, target, body, certificate, info).await;
+        let (shares_origin, path) = (parts.extensions.get::<OwnHostName>().is_none(), target.split().0);
+        let response = match shares_origin.then(|| console::intercept(&self.services, &parts, path)).flatten() {
+            Some(response) => response,
+            None => self.attempt(parts, target, body, certificate, info).await,
+        };
         let mut response = info.audited(response).unwrap_or_else(|failure| {
             info.failed(response::failure(&failure, accept.as_ref().map(http::HeaderValue::as_bytes), pretty))
         });
         response::finish(&mut response);
+        if shares_origin && !hanse_console::has(path) {
+            console::confine(&self.services, &mut response);
+        }
         if head_only {
             return response.map(|_| Body::empty());
         }

@@ -33,6 +33,7 @@ pub mod access_log;
 mod activity;
 pub mod api;
 pub mod config;
+mod console;
 pub mod fairness;
 mod heads;
 pub mod health;

@@ -38,6 +38,8 @@ struct Fetcher {
     caller: Caller,
     /// The `jwks_uri` that discovery named last.
     location: ArcSwapOption<Endpoint>,
+    /// The `token_endpoint` that discovery named last.
+    token_endpoint: ArcSwapOption<String>,
     keys: ArcSwap<Vec<Key>>,
     /// The error of the last completed fetch.
     failure: ArcSwapOption<String>,
@@ -77,6 +79,7 @@ impl KeySet {
             discovery: Arc::new(discovery),
             caller,
             location: ArcSwapOption::empty(),
+            token_endpoint: ArcSwapOption::empty(),
             keys: ArcSwap::default(),
             failure: ArcSwapOption::empty(),
             progress: watch::Sender::new(Progress::default()),
@@ -138,6 +141,16 @@ impl KeySet {
         if self.is_due(now_ms, if self.fetcher.failure.load().is_some() { RECHECK_MS } else { CHECK_MS }) {
             self.order(now_ms);
         }
+    }
+
+    /// The issuer's URL.
+    pub fn issuer(&self) -> &str {
+        &self.fetcher.issuer
+    }
+
+    /// Where the issuer gives out tokens, once a fetch has found that. It may have another host than the issuer.
+    pub fn token_endpoint(&self) -> Option<String> {
+        self.fetcher.token_endpoint.load().as_deref().cloned()
     }
 
     /// The issuer's URL and the error, if the last fetch has failed.
@@ -215,6 +228,7 @@ impl Fetcher {
             let url = self.discovery.url();
             return Err(format!("{url} names another issuer: copy its `issuer` to issuer.url exactly"));
         }
+        self.token_endpoint.store(member(discovery, "token_endpoint").as_str().map(|url| Arc::new(url.to_owned())));
         let location = self.discovery.at(member(discovery, "jwks_uri").as_str().unwrap_or_default());
         let location = Arc::new(location.map_err(|error| format!("jwks_uri: {error}"))?);
         self.location.store(Some(Arc::clone(&location)));

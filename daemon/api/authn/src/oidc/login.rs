@@ -13,7 +13,8 @@ const DEFAULT_SCOPES: [&str; 3] = ["email", "profile", "offline_access"];
 #[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoginIssuer {
-    pub(crate) url: String,
+    /// The issuer's URL.
+    pub url: String,
     #[serde(rename = "clientID")]
     client_id: String,
     scopes: Vec<String>,

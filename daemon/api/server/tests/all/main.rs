@@ -15,6 +15,7 @@ mod audit;
 mod away;
 mod budget_reports;
 mod budgets;
+mod console;
 mod content;
 mod crds;
 mod delete;
