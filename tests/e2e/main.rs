@@ -11,6 +11,7 @@ mod away;
 mod backup;
 mod budget_regions;
 mod clients;
+mod console;
 mod crash;
 mod crds;
 mod delivery;

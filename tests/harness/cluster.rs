@@ -2,7 +2,7 @@
 //!
 //! A watch sends an event each second, in two pieces. A log sends a line each 100 ms, or with `?flood` as much as is taken.
 //! With `&quiet` they send an event a minute and a line a second.
-//! `?location=` redirects, and `?padding` has 1 MB of headers. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
+//! `?location=` redirects, `?page` is HTML with a script, and `?padding` has 1 MB of headers. A SelfSubjectReview names the impersonated user, except in the cluster `fronted`, which stands behind a proxy
 //! that drops impersonation. A request line above 64 KiB is sent back. Everything else is answered with the request's path
 //! and headers.
 
@@ -86,6 +86,12 @@ async fn answer(request: Request<Incoming>) -> Result<Response<Body>> {
         (Response::builder().header("content-type", "application/json"), head.uri.query().unwrap_or_default());
     if let Some(location) = query.strip_prefix("location=") {
         return Ok(answer.status(307).header("location", location).body(Either::Left(Full::default()))?);
+    }
+    if query == "page" {
+        let page = "<title>still</title><p>a tenant's page<script>document.title = 'ran'</script>";
+        let answer =
+            answer.header("content-type", "text/html").header("content-security-policy", "script-src 'unsafe-inline'");
+        return Ok(answer.body(Either::Left(page.into()))?);
     }
     if query == "padding" {
         let padded = (0..200).fold(answer, |answer, _| answer.header("x-padding", "p".repeat(5_000)));

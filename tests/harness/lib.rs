@@ -8,6 +8,7 @@ pub mod agent;
 pub mod binary;
 pub mod client;
 pub mod cluster;
+pub mod console;
 pub mod delivery;
 pub mod export;
 pub mod federation;

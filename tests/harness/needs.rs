@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 /// Each program that a test may need: its name, arguments with which it only starts, and where to get it.
 const PROGRAMS: &[(&str, &[&str], &str)] = &[
     ("chromedriver", &["--version"], "Debian's chromium and chromium-driver"),
+    ("chromium", &["--version"], "Debian's chromium"),
     ("curl", &["--version"], "Debian's curl"),
     ("dpkg-shlibdeps", &["--version"], "Debian's dpkg-dev"),
     ("go", &["version"], "the version of Go that tests/go/go.mod names"),

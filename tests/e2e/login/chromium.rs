@@ -56,6 +56,28 @@ impl Chromium {
         self.post("/url", &json!({"url": url})).map(drop)
     }
 
+    /// Gives every later request this header.
+    pub(super) fn send_header(&self, name: &str, value: &str) -> Result<()> {
+        self.post("/goog/cdp/execute", &json!({"cmd": "Network.enable", "params": {}}))?;
+        let headers = json!({"headers": {name: value}});
+        self.post("/goog/cdp/execute", &json!({"cmd": "Network.setExtraHTTPHeaders", "params": headers})).map(drop)
+    }
+
+    /// The value of an expression in the page.
+    pub(super) fn evaluate(&self, expression: &str) -> Result<Value> {
+        self.post("/execute/sync", &json!({"script": format!("return {expression}"), "args": []}))
+    }
+
+    pub(super) fn reload(&self) -> Result<()> {
+        self.post("/refresh", &json!({})).map(drop)
+    }
+
+    /// Presses the button whose text begins so.
+    pub(super) fn press(&self, text: &str) -> Result<()> {
+        self.post(&format!("{}/click", self.find(&format!("//button[starts-with(., '{text}')]"))?), &json!({}))
+            .map(drop)
+    }
+
     pub(super) fn fill(&self, field: &str, text: &str) -> Result<()> {
         let element = self.find(&format!("//input[@name='{field}']"))?;
         self.post(&format!("{element}/value"), &json!({"text": text})).map(drop)
@@ -72,7 +94,7 @@ impl Chromium {
 
     /// Waits for an element, and returns its path in the session. The error has the text of the page.
     fn find(&self, xpath: &str) -> Result<String> {
-        let page = || self.post("/execute/sync", &json!({"script": "return document.body.innerText", "args": []}));
+        let page = || self.evaluate("document.body.innerText");
         let found = self.post("/element", &json!({"using": "xpath", "value": xpath}));
         let found = found.with_context(|| format!("{xpath} in the page {:?}", page()))?;
         Ok(format!("/element/{}", found[ELEMENT].as_str().context("an element has an id")?))

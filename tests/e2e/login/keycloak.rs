@@ -1,4 +1,4 @@
-//! `hanse login` against Keycloak, with Chromium as the browser. The client's settings are those of `docs/use/login.md`.
+//! `hanse login` and a daemon's console against Keycloak, with Chromium as the browser. The client's settings are those of `docs/use/login.md`.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
@@ -7,7 +7,9 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use hanse_tests::agent::Agent;
 use hanse_tests::binary::{binary, project};
+use hanse_tests::cluster::Clusters;
 use hanse_tests::federation::Federation;
 use hanse_tests::needs;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
@@ -159,9 +161,48 @@ fn trust(federation: &mut Federation, entry: &str, address: SocketAddr) -> Resul
     reconfigure(federation, "[api]\n", "[api]\nauthentication_config = \"../oidc.yaml\"\n")
 }
 
+/// The page's tokens are short-lived, so it must renew them to show what comes later.
+fn use_the_console(federation: &Federation, shell: &Shell, browser: &Chromium) -> Result<()> {
+    let access = federation.access("eu-1")?;
+    let home = format!("https://{}/console/", access.address);
+    shell.run(&works(r#"keycloak PUT /acme '{"accessTokenLifespan": 20}'"#, &[]))?;
+    browser.visit(&format!("{home}?state=forged&code=forged"))?;
+    browser.await_text("this tab has not begun that login")?;
+    browser.visit(&format!("{home}#/workspaces?search=root:acme"))?;
+    browser.press("Log in at")?;
+    sign_in(browser, "carol")?;
+    browser.await_text("1 workspace")?;
+    browser.await_text("oidc:carol@example.com")?;
+    shell.run(&works(
+        "before=$(events REFRESH_TOKEN); renewed() { [[ $(events REFRESH_TOKEN) != $before ]]; }; await renewed
+         export KUBECONFIG=$admin; hanse ws create :root:acme:later; hanse grant group:oidc:dev view root:acme:later",
+        &[],
+    ))?;
+    browser.await_text("root:acme:later")?;
+    let kept = browser.evaluate("JSON.stringify([localStorage, sessionStorage, document.cookie, location.href])")?;
+    let kept = kept.as_str().context("it is text")?;
+    ensure!(!kept.contains("eyJ") && kept.contains("/console/#/workspaces?search=root:acme"), "{kept}");
+    browser.reload()?;
+    browser.await_text("root:acme:later")?;
+    browser.press("Log out")?;
+    browser.await_text("Log in at")?;
+
+    // The header stands for a client certificate, which a browser would send by itself.
+    let runtime = crate::runtime()?;
+    let clusters = runtime.block_on(async { Clusters::start() })?;
+    let _agent = Agent::start(federation, "agent", &clusters.kubeconfig(&["prod"]), &[])?;
+    shell.run(&works("export KUBECONFIG=$admin; await sh -c 'kubectl get clustermount prod | grep Ready'", &[]))?;
+    browser.send_header("authorization", &format!("Bearer {}", access.token.unwrap_or_default()))?;
+    browser.visit(&format!("https://{}/clusters/root:prod/any?page", access.address))?;
+    browser.await_text("a tenant")?;
+    let seen = browser.evaluate("[document.title, origin]")?;
+    ensure!(seen == serde_json::json!(["still", "null"]), "{seen}");
+    Ok(())
+}
+
 #[test]
 #[ignore = "needs Keycloak, Chromium, kubectl, curl and jq"]
-fn people_log_in_at_keycloak_by_a_browser_and_by_a_device_code() -> Result<()> {
+fn people_log_in_at_keycloak_by_a_browser_by_a_device_code_and_in_the_console() -> Result<()> {
     needs::programs(&["chromedriver", "curl", "java", "jq", "kubectl"])?;
     let page = fs::read_to_string(project().join("docs/use/login.md"))?;
     let example = |language| page.split("```").find_map(|block| block.strip_prefix(language)).context("an example");
@@ -169,7 +210,9 @@ fn people_log_in_at_keycloak_by_a_browser_and_by_a_device_code() -> Result<()> {
     let address = federation.spare_address()?;
     let _keycloak = Keycloak::start(federation.path(), address)?;
     let first = format!("PATH='{}':$PATH KEYCLOAK=https://{address}{FUNCTIONS}", binary("")?.display());
-    let shell = Shell::new(&federation, &[("client.json", example("json")?)])?;
+    let server = federation.access("eu-1")?.address;
+    let client = example("json")?.replace("eu.example.net:6443", &server);
+    let shell = Shell::new(&federation, &[("client.json", &client)])?;
     let shell = shell.beginning_with(first).with_timeout_s(STEP_TIMEOUT_S);
     let log = federation.path().join("keycloak.txt");
     shell.run(&REALM).with_context(|| fs::read_to_string(log).unwrap_or_default())?;
@@ -196,6 +239,7 @@ fn people_log_in_at_keycloak_by_a_browser_and_by_a_device_code() -> Result<()> {
     })?;
     ensure!(printed.contains("you are oidc:dave@example.com"));
     shell.run_all(ENDS)?;
+    use_the_console(&federation, &shell, &browser)?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
     Ok(())
 }
