@@ -7,6 +7,7 @@
 #![allow(clippy::print_stdout, reason = "figures are for the terminal")]
 
 mod access;
+mod console;
 mod definitions;
 mod delivery;
 mod exports;
@@ -59,6 +60,9 @@ fn main() -> Result<()> {
     }
     if wants("workloads") {
         runtime.block_on(delivery::workloads())?;
+    }
+    if wants("console") {
+        runtime.block_on(console::console())?;
     }
     if wants("growth") {
         runtime.block_on(growth::growth())?;
