@@ -92,7 +92,8 @@ pub fn content(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
 }
 
 /// Those `labels` or `annotations` of an order that its copy gets: all but those of Hanse, kcp and `kubectl apply`.
-pub fn carried<'a>(order: &'a Value, field: &str) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
+#[must_use]
+pub fn carried(order: &Value, field: &str) -> Value {
     let stays = |key: &str| {
         let domain = key.split_once('/').map_or("", |(domain, _)| domain);
         let is_within = |own: &str| domain.strip_suffix(own).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
@@ -100,7 +101,8 @@ pub fn carried<'a>(order: &'a Value, field: &str) -> impl Iterator<Item = (&'a S
             || is_within("kcp.io")
             || [REVISION, "kubectl.kubernetes.io/last-applied-configuration"].contains(&key)
     };
-    order["metadata"][field].as_object().into_iter().flatten().filter(move |(key, _)| !stays(key))
+    let all = order["metadata"][field].as_object().into_iter().flatten();
+    all.filter(|(key, _)| !stays(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
 #[cfg(test)]
@@ -135,7 +137,7 @@ mod tests {
     fn the_keys_of_hanse_and_kcp_are_not_carried() {
         let keys = ["app", "kcp.io/cluster", "claimed.internal.apis.kcp.io/x", MIRROR, "notkcp.io/a", "kcp.io"];
         let order = json!({"metadata": {"labels": keys.into_iter().map(|key| (key, "")).collect::<Value>()}});
-        let carried: Vec<_> = carried(&order, "labels").map(|(key, _)| key).collect();
+        let carried: Vec<_> = carried(&order, "labels").as_object().unwrap().keys().cloned().collect();
         assert_eq!(carried, ["app", "notkcp.io/a", "kcp.io"]);
     }
 }

@@ -83,10 +83,9 @@ impl Visit<'_> {
             self.carry_each(target, secrets.collect()).await?;
         }
         let as_account = |own: &Value| {
-            let map = |field| carried(own, field).map(|(key, value)| (key.clone(), value.clone())).collect::<Value>();
             let fields = ["imagePullSecrets", "automountServiceAccountToken"].into_iter();
             let mut desired: Value = fields.filter_map(|field| Some((field, own.get(field)?.clone()))).collect();
-            desired["metadata"] = json!({"labels": map("labels"), "annotations": map("annotations")});
+            desired["metadata"] = json!({"labels": carried(own, "labels"), "annotations": carried(own, "annotations")});
             desired
         };
         let desired = wanted.iter().map(|(name, own)| (name.clone(), as_account(own))).collect();

@@ -146,8 +146,7 @@ impl Draft<'_> {
     /// The body of the server-side apply. It has no precondition yet.
     pub(super) fn unconditional(&self, named: BTreeMap<String, String>) -> Result<Value, Stop> {
         let (mut desired, name) = (self.content()?, field(self.order, "name"));
-        let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
-            .map(|field| carried(self.order, field).map(|(key, value)| (key.clone(), value.clone())).collect());
+        let [mut labels, mut annotations] = ["labels", "annotations"].map(|field| carried(self.order, field));
         let of = format!("{}/{name}", self.resource.kind);
         let stamp = Stamp { of, uid: self.summary.uid.clone(), content: self.summary.content, named };
         labels[CONSUMER] = self.consumer.into();

@@ -123,7 +123,7 @@ impl Visit<'_> {
         if let Some(replaced) = held.take_if(|held| held["type"] != own["type"]) {
             cluster.delete_unchanged(path, &replaced).await?;
         }
-        let mut labels: Value = carried(own, "labels").map(|(key, value)| (key.clone(), value.clone())).collect();
+        let mut labels = carried(own, "labels");
         labels[mark] = "true".into();
         let fields = ["apiVersion", "kind", "type", "data", "binaryData"].into_iter();
         let mut desired: Value = fields.filter_map(|field| Some((field, own.get(field)?.clone()))).collect();

@@ -56,10 +56,7 @@ pub(super) struct OrderSummary {
 
 impl OrderSummary {
     pub(super) fn of(object: &Value, resource: &Resource, consent: &Consent) -> Self {
-        let map = |pairs: &mut dyn Iterator<Item = (&String, &Value)>| -> Value {
-            pairs.map(|(name, value)| (name.clone(), value.clone())).collect()
-        };
-        let marks = ["labels", "annotations"].map(|field| map(&mut order::carried(object, field)));
+        let marks = ["labels", "annotations"].map(|field| order::carried(object, field));
         let delivered = order::condition(object, DELIVERED);
         let has_arrived = delivered["status"] == "True" && delivered["observedGeneration"] == generation(object);
         let mut named = named(object);

@@ -263,8 +263,7 @@ impl Visit<'_> {
     async fn write_mirror(&self, kind: usize, mut product: Value, owner: Option<&Value>) -> Result<(), Failure> {
         let Pass { syncer, workspace, .. } = self.pass;
         let (resource, name) = (&syncer.related[kind], field(&product, "name").to_owned());
-        let [mut labels, mut annotations]: [Value; 2] = ["labels", "annotations"]
-            .map(|field| carried(&product, field).map(|(key, value)| (key.clone(), value.clone())).collect());
+        let [mut labels, mut annotations] = ["labels", "annotations"].map(|field| carried(&product, field));
         labels[MIRROR] = "true".into();
         annotations[ORIGIN] = origin(&product).into();
         let owners = owner.map(|owner| json!([{"apiVersion": owner["apiVersion"], "kind": owner["kind"], "name": owner["name"], "uid": owner["uid"]}]));

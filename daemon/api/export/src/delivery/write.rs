@@ -29,7 +29,7 @@ fn is_by_agent(context: &Context<'_>) -> bool {
 /// complete.
 fn is_changed(object: &Value, old: &Value) -> bool {
     !order::content(object).eq(order::content(old))
-        || ["labels", "annotations"].iter().any(|field| !order::carried(object, field).eq(order::carried(old, field)))
+        || ["labels", "annotations"].iter().any(|field| order::carried(object, field) != order::carried(old, field))
 }
 
 /// Checks a write that has passed admission. `old` is null for a creation.
