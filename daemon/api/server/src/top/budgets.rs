@@ -26,7 +26,7 @@ pub(super) struct BudgetUse {
 }
 
 impl BudgetUse {
-    /// In units of 2⁻⁶⁴. A limit of 0 forbids something, and is full only if it is exceeded.
+    /// In units of 2⁻⁶⁴. An unused limit of 0 does not count as full.
     fn share(&self) -> u128 {
         (u128::from(self.used) << 64) / u128::from(self.limit.max(1))
     }
@@ -39,9 +39,9 @@ fn fullest(limits: &Limits, used: impl Fn(Measure) -> Option<u64>) -> Option<Bud
     Measure::ALL.into_iter().filter_map(of).filter(|own| own.limit != UNLIMITED).max_by_key(BudgetUse::share)
 }
 
-/// The fullest budget of a subtree with these figures.
+/// The fullest budget of a subtree with these figures. The last report of an absent region counts, as it does for a write.
 pub(super) fn of_row(state: &State, id: &ClusterId, figures: &Figures, defaults: &Limits) -> Option<BudgetUse> {
-    fullest(&state.limits(id, defaults), |measure| figures.used(measure))
+    fullest(&state.limits(id, defaults), |measure| Some(figures.used(measure)?.max(state.used(id).of(measure))))
 }
 
 /// At most `count` workspaces of the subtree: half are the fullest that this region knows, and half the largest.
