@@ -104,13 +104,15 @@ export function collection({ api, plural, isNamespaced }, namespace) {
 }
 
 /**
- * Calls `list` for the given namespace. Without one it tries all, and then `default`.
+ * Calls `list` for the given namespace. Without one it tries all. If that is forbidden, it falls back to `default`.
  * @template T
  * @param {string} namespace
  * @param {(namespace: string) => Promise<T>} list
+ * @returns {Promise<T & {hasFallenBack: boolean}>}
  */
 export function inNamespace(namespace, list) {
-  return namespace ? list(namespace) : unlessForbidden(list(""), () => list("default"));
+  const ask = async (/** @type {string} */ own) => ({ ...(await list(own)), hasFallenBack: own !== namespace });
+  return namespace ? ask(namespace) : unlessForbidden(ask(""), () => ask("default"));
 }
 
 /**

@@ -34,7 +34,8 @@ const sources = new Sources(draw);
 let user;
 /** @type {import("./types").LoginPage} */
 let login = { issuers: [] };
-let isPaused = false;
+/** The time of day at which the user has paused the updates, or empty. */
+let pausedAt = "";
 /** Whether a screen reader is to hear what a search or a filter has found. */
 let announcesResult = false;
 let typing = 0;
@@ -46,7 +47,12 @@ function draw() {
   const view = VIEWS.get(page) ?? (() => heading("There is no such page", "Choose one from the menu."));
   const content = view({ query, sources, user });
   sources.sweep();
-  update(part("main"), h("div", { "data-key": page, "aria-busy": String(sources.isLoading) }, content, elsewhere()));
+  const paused =
+    pausedAt !== "" && h("div", { "data-key": "paused" }, notice("none", `Updates are paused since ${pausedAt}.`));
+  update(
+    part("main"),
+    h("div", { "data-key": page, "aria-busy": String(sources.isLoading) }, paused, content, elsewhere()),
+  );
   const entries = MENU.filter((entry) => !entry.isForAdministrators || user?.isAdministrator);
   update(
     part("menu"),
@@ -56,7 +62,7 @@ function draw() {
   );
   update(part("account"), [
     h("span.user", {}, user.name),
-    h("button", { type: "button", "data-action": "pause" }, isPaused ? "Resume updates" : "Pause updates"),
+    h("button", { type: "button", "data-action": "pause" }, pausedAt ? "Resume updates" : "Pause updates"),
     !IS_LOCAL && h("button", { type: "button", "data-action": "logout" }, "Log out"),
   ]);
   document.title = `${document.querySelector("h1")?.textContent} · Hanse`;
@@ -123,10 +129,14 @@ async function enter() {
       return undefined;
     });
   }
-  sources.pause(document.hidden);
+  syncPause();
   draw();
   // Ages grow also while nothing arrives.
-  setInterval(() => document.hidden || isPaused || draw(), 1000);
+  setInterval(() => document.hidden || pausedAt || draw(), 1000);
+}
+
+function syncPause() {
+  sources.pause(pausedAt !== "" || document.hidden);
 }
 
 function focusHeading() {
@@ -139,8 +149,8 @@ const ACTIONS = {
   logout: logOut,
   reload: () => location.reload(),
   pause() {
-    isPaused = !isPaused;
-    sources.pause(isPaused);
+    pausedAt = pausedAt ? "" : new Date().toLocaleTimeString();
+    syncPause();
     draw();
   },
   async copy(button) {
@@ -164,7 +174,8 @@ document.addEventListener("input", ({ target }) => {
     draw();
   }, TYPING_MS);
 });
-document.addEventListener("visibilitychange", () => sources.pause(isPaused || document.hidden));
+document.addEventListener("visibilitychange", syncPause);
+addEventListener("resize", draw);
 part("skip").addEventListener("click", focusHeading);
 addEventListener("hashchange", () => {
   const title = document.title;

@@ -9,7 +9,9 @@ import { icon } from "./parts.js";
 /** @typedef {{name: string, members: Member[], up: number}} Site */
 /** @typedef {{from: Site, to: Site, down: number, all: number, rttMs: number}} Link */
 
-const [WIDTH, HEIGHT] = [600, 410];
+/** The size of the picture, and the distances of a corner from its middle. */
+const WIDE = { width: 600, height: 410, dx: 165, dy: 125 };
+const NARROW = { width: 340, height: 240, dx: 100, dy: 78 };
 /** With more sites, only the links that are down are drawn. */
 const LINKED_MAX = 8;
 /** With more sites, links have no label. */
@@ -18,6 +20,10 @@ const LABELLED_MAX = 5;
 const DETAILED_MAX = 4;
 const MEMBERS_MAX = 4;
 const DRAWN_MAX = 24;
+/** The places of one to four sites. */
+const CORNERS = ["0,0", "-1,0 1,0", "0,-1 1,1 -1,1", "-1,-1 1,-1 1,1 -1,1"].map((all) =>
+  all.split(" ").map((place) => place.split(",").map(Number)),
+);
 
 /**
  * @param {import("./types").Status} status
@@ -71,11 +77,12 @@ export function linkText({ down, all, rttMs }) {
 export function siteMap(all, chosen) {
   const faultyFirst = [...all].sort((a, b) => Number(toneOf(a) === "good") - Number(toneOf(b) === "good"));
   const drawn = all.filter((site) => faultyFirst.indexOf(site) < DRAWN_MAX);
-  const place = (/** @type {Site} */ site) => placeOf(drawn.indexOf(site), drawn.length);
+  const layout = drawn.length <= DETAILED_MAX && matchMedia("(width < 34rem)").matches ? NARROW : WIDE;
+  const place = (/** @type {Site} */ site) => placeOf(drawn.indexOf(site), drawn.length, layout);
   const line = (/** @type {Link} */ link) => {
     const [from, to] = [place(link.from), place(link.to)];
     // The middles of a square's diagonals coincide.
-    const share = drawn.length === 4 && Math.abs(drawn.indexOf(link.from) - drawn.indexOf(link.to)) === 2 ? 0.4 : 0.5;
+    const share = drawn.length === 4 && Math.abs(drawn.indexOf(link.from) - drawn.indexOf(link.to)) === 2 ? 0.35 : 0.5;
     const [x, y] = [from.x + (to.x - from.x) * share, from.y + (to.y - from.y) * share];
     return h(
       `g.link.${isFaulty(link) ? "bad" : ""}`,
@@ -87,42 +94,34 @@ export function siteMap(all, chosen) {
   const node = (/** @type {Site} */ site) => {
     const { x, y } = place(site);
     const attributes = { href: changed({ site: site.name }), "aria-current": site.name === chosen && "true" };
-    const transform = `translate(${x} ${y}) scale(${Math.min(1, 6 / drawn.length)})`;
-    const shapes = h("g", { transform }, box(site, drawn.length <= DETAILED_MAX));
+    const transform = `translate(${x} ${y}) scale(${Math.min(1, 8.5 / drawn.length)})`;
+    const shapes = h("g", { transform }, box(site, drawn.length <= DETAILED_MAX && layout === WIDE));
     return h(`svg:a.site.${toneOf(site)}`, { ...attributes, "data-key": site.name }, shapes);
   };
   const lines = links(drawn).filter((link) => drawn.length <= LINKED_MAX || isFaulty(link));
-  const frame = { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "group", "aria-label": "Sites" };
-  return h("div.picture", {}, h("svg.map", frame, h("g", { "aria-hidden": "true" }, lines.map(line)), drawn.map(node)));
+  const frame = { viewBox: `0 0 ${layout.width} ${layout.height}`, role: "group", "aria-label": "Sites" };
+  return h(
+    "div.picture",
+    {},
+    h(
+      `svg.map.${layout === WIDE ? "wide" : ""}`,
+      frame,
+      h("g", { "aria-hidden": "true" }, lines.map(line)),
+      drawn.map(node),
+    ),
+  );
 }
 
 /**
  * The middle of a site. A few stand in the corners, where their large boxes fit.
  * @param {number} index
  * @param {number} all
+ * @param {typeof WIDE} layout
  */
-function placeOf(index, all) {
+function placeOf(index, all, { width, height, dx, dy }) {
   const angle = 2 * Math.PI * (index / all) - Math.PI / 2;
-  const corners = [
-    [[0, 0]],
-    [
-      [-1, 0],
-      [1, 0],
-    ],
-    [
-      [0, -1],
-      [1, 1],
-      [-1, 1],
-    ],
-    [
-      [-1, -1],
-      [1, -1],
-      [1, 1],
-      [-1, 1],
-    ],
-  ];
-  const [x = 0, y = 0] = corners[all - 1]?.[index] ?? [1.4 * Math.cos(angle), 1.3 * Math.sin(angle)];
-  return { x: WIDTH / 2 + 165 * x, y: HEIGHT / 2 + 125 * y };
+  const [x = 0, y = 0] = CORNERS[all - 1]?.[index] ?? [1.38 * Math.cos(angle), 1.3 * Math.sin(angle)];
+  return { x: width / 2 + dx * x, y: height / 2 + dy * y };
 }
 
 /**

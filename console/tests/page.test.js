@@ -98,7 +98,7 @@ test("a user finds her workspaces, and what she may order", async () => {
   await alice.go("workspace?path=root:acme:shop");
   await alice.shows(
     ORDERABLE,
-    "Database databases.data.example.com root:services:databases Yes, in default 2 1 not ready",
+    "Database databases.data.example.com root:services:databases Yes, in default 2, 1 not ready",
   );
   await alice.inspect("8-workspace");
 });
@@ -106,7 +106,7 @@ test("a user finds her workspaces, and what she may order", async () => {
 test("a user learns why her order is not ready", async () => {
   await alice.click("reports");
   await alice.shows(WHY, "Not ready NoCapacity: no server has 2 TiB free");
-  await alice.shows("Events", "waiting for a larger server");
+  await alice.shows("Events", "waiting for a larger server", "reports-disk the pool is full");
   await alice.inspect("9-order");
   await alice.go("workspace?path=root:acme:lab");
   await alice.click("trial");
@@ -208,6 +208,10 @@ test("the credentials may come from a plugin, and may impersonate", async () => 
   const tab = await Tab.open("plugin");
   await tab.shows(WHERE, "1 workspace");
   assert.equal(await tab.page.locator(".user").innerText(), MARKUP);
+  await tab.page.evaluate("localStorage.setItem('secret', 'of an earlier run')");
+  await tab.page.reload();
+  await tab.shows("", "the secret is not this console's");
+  await tab.inspect("locked");
   await tab.page.close();
 });
 
@@ -267,9 +271,10 @@ test("the page follows changes and revocations, and keeps the focus", async () =
   await alice.page.getByLabel("Search names").fill("Z13");
   await alice.shows("Orders", "z130", "10 orders on this page");
   run("kubectl delete databases --field-selector metadata.name!=reports --wait=false", "alice");
-  await bob.go("orders?path=root:globex:web&kind=databases.data.example.com");
-  await bob.shows("Orders", "sessions");
-  run("hanse revoke bob view root:globex:web");
+  run("hanse grant bob view root:acme:shop -n default");
+  await bob.go("orders?path=root:acme:shop&kind=databases.data.example.com");
+  await bob.shows("Orders", "You may not list all namespaces", "reports");
+  run("hanse revoke bob view root:acme:shop -n default");
   await bob.shows("Orders", "You may not enter");
   assert.deepEqual(await bob.names(), []);
   await bob.page.close();
@@ -302,6 +307,7 @@ test("a large tree comes in pages, and all works by keyboard", async () => {
   assert.ok(page.url().endsWith("#/workspaces?under=root:many&search=w16"));
   assert.equal(await page.locator("#announcement").textContent(), "10 workspaces");
   await press("Pause updates");
+  await owner.shows("", "Updates are paused since");
   await press("Resume updates");
 });
 
@@ -337,7 +343,12 @@ test("without the site eu, the owner's questions have answers", async () => {
   await owner.shows(LOST, "Region world stops, and may lose its last writes", "machine of world-3");
   await owner.inspect("dead-2-burn");
   await owner.click("Usage");
-  await owner.shows(TOO_MUCH, "Region eu is out of reach, so its part is missing", "100 %: 1 of 1 workspaces");
+  await owner.shows(
+    TOO_MUCH,
+    "Region eu is out of reach, so its part is missing",
+    /6\d %: \S+ KiB of 1 MiB/,
+    "100 %: 1 of 1 workspaces",
+  );
   await owner.inspect("dead-3-usage");
 });
 

@@ -43,11 +43,13 @@ order acme:shop reports False NoCapacity 'no server has 2 TiB free'
 order acme:lab trial
 order globex:web sessions False "$markup" "$markup"
 publish "$(version v1beta1 false), $(version v1 true)"
+# WORKSPACE OBJECT REASON MESSAGE
 event() {
-    at "$1" create -f - <<<"!!map {apiVersion: v1, kind: Event, metadata: {name: one}, type: Warning, reason: '$3', message: '$4',
-        involvedObject: {namespace: default, uid: '$(at "$1" get database "$2" -o jsonpath='{.metadata.uid}')'}}"
+    at "$1" create -f - <<<"!!map {apiVersion: v1, kind: Event, metadata: {name: $2}, type: Warning, reason: '$3', message: '$4',
+        involvedObject: {namespace: default, name: $2, uid: '$(at "$1" get database "$2" --ignore-not-found -o jsonpath='{.metadata.uid}')'}}"
 }
 event acme:shop reports Scheduling 'waiting for a larger server'
+event acme:shop reports-disk Provisioning 'the pool is full'
 event globex:web sessions "$markup" "$markup"
 
 # A kind whose objects may have any name, and that nobody else may bind.

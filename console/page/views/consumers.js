@@ -129,6 +129,7 @@ function service(value, name) {
             : { tone, title: `Yes${where}` },
         ),
     regions.slice(0, BARS_MAX).map(served),
+    h("p.note", {}, "A consumer counts as served for about three minutes after its last watch."),
   );
 }
 

@@ -39,7 +39,7 @@ export function order({ query, sources }) {
         card("Conditions", table(["Type", "Status", "Reason"], conditions, "The provider has written none.")),
         card(
           "Events",
-          loaded(events, (rows) => table(["Reason", "Message", "Age"], rows.map(eventRow), "There is none.")),
+          loaded(events, (rows) => table(["Reason", "Object", "Message", "Age"], rows.map(eventRow), "There is none.")),
         ),
       ];
     });
@@ -64,15 +64,21 @@ async function one(path, name) {
 }
 
 /**
- * The newest events of an object.
+ * The newest events of an object, and the warnings of objects that are named after it, as a Deployment's pods are.
  * @param {string} cluster
  * @param {Order} object
  * @returns {Promise<any[]>}
  */
-async function eventsOf(cluster, { metadata }) {
-  const path = `/clusters/${cluster}/api/v1/namespaces/${metadata.namespace ?? "default"}/events`;
-  const { items } = await get(path, { fieldSelector: `involvedObject.uid=${metadata.uid}`, limit: EVENTS_READ_MAX });
-  return [...items].sort((a, b) => timeOf(b).localeCompare(timeOf(a))).slice(0, EVENTS_SHOWN_MAX);
+async function eventsOf(cluster, { metadata: { name, namespace = "default", uid } }) {
+  const list = async (/** @type {string} */ fieldSelector) =>
+    (await get(`/clusters/${cluster}/api/v1/namespaces/${namespace}/events`, { fieldSelector, limit: EVENTS_READ_MAX }))
+      .items;
+  const [own, warnings] = await Promise.all([
+    list(`involvedObject.uid=${uid}`),
+    list(`type=Warning,involvedObject.uid!=${uid}`),
+  ]);
+  const related = warnings.filter((/** @type {any} */ event) => event.involvedObject?.name?.startsWith(`${name}-`));
+  return [...own, ...related].sort((a, b) => timeOf(b).localeCompare(timeOf(a))).slice(0, EVENTS_SHOWN_MAX);
 }
 
 /**
@@ -86,5 +92,8 @@ function timeOf(event) {
 /** @param {any} event */
 function eventRow(event) {
   const reason = badge(event.type === "Warning" ? "warn" : "none", plain(event.reason ?? event.type));
-  return { key: event.metadata.uid, cells: [reason, plain(event.message), age(timeOf(event))] };
+  return {
+    key: event.metadata.uid,
+    cells: [reason, plain(event.involvedObject?.name), plain(event.message), age(timeOf(event))],
+  };
 }

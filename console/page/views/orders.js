@@ -11,6 +11,8 @@ import { age, count, number, sh } from "../text.js";
 /** @typedef {import("../types").Kind} Kind */
 /** @typedef {import("../types").Order} Order */
 
+export const ONLY_DEFAULT = "You may not list all namespaces. This is the namespace default: type another to see it.";
+
 /**
  * The kind that the address names.
  * @param {import("../live.js").Sources} sources
@@ -59,7 +61,8 @@ export function orders({ query, sources }) {
       intervalMs: 5000,
       list: [path, name],
     });
-    return loaded(page, ({ items, hasMore, isCut }) => [
+    return loaded(page, ({ items, hasMore, isCut, hasFallenBack }) => [
+      hasFallenBack && notice("none", ONLY_DEFAULT),
       table(
         ["Name", "Namespace", "State", "Age"],
         items.map((order) => row(order, kind, path)),

@@ -35,9 +35,14 @@ export function usage({ query, sources }) {
       "Who uses too much?",
       choices("Order", "by", ORDERS, by),
       loaded(top, ({ items, incomplete, minutes }) => [
-        [...new Set(incomplete.map(({ region, reason }) => `Region ${region} ${reason}, so its part is missing.`))].map(
-          (text) => notice("warn", text),
-        ),
+        [
+          ...new Set(
+            incomplete.map(
+              ({ region, reason }) =>
+                `Region ${region} ${reason}, so its part is missing, except in budgets that it has reported on.`,
+            ),
+          ),
+        ].map((text) => notice("warn", text)),
         by === "budget" && verdict(items),
         table(
           ["Workspace", "Fullest budget", "Bytes", "Objects", "Workspaces", "Requests", "Refusals"],
@@ -57,7 +62,7 @@ export function usage({ query, sources }) {
 
 /** @param {TopRow[]} items */
 function verdict(items) {
-  const [first, ...others] = items.filter(({ budget }) => budget && budget.used >= NEAR * budget.limit);
+  const [first, ...others] = items.filter(({ budget }) => budget && budget.used >= NEAR * Math.max(budget.limit, 1));
   if (!first?.budget) return notice("good", h("strong", {}, "No workspace is near its budget"));
   const state = first.budget.used >= first.budget.limit ? "has used up a budget" : "is near a budget";
   return notice(
@@ -84,7 +89,7 @@ function row(item) {
 
 /** @param {NonNullable<TopRow["budget"]>} budget */
 export function budgetBar({ measure, used, limit }) {
-  const [share, amount] = [limit > 0 ? used / limit : 1, measure.endsWith("bytes") ? bytes : number];
+  const [share, amount] = [used / Math.max(limit, 1), measure.endsWith("bytes") ? bytes : number];
   const unit = { bytes: "", "published-bytes": " published", depth: " levels" }[measure] ?? ` ${measure}`;
   const text = `${Math.floor(share * 100)} %: ${amount(used)} of ${amount(limit)}${unit}`;
   const tone = share >= 1 ? "bad" : share >= NEAR ? "warn" : "none";

@@ -22,6 +22,7 @@ import {
 } from "../parts.js";
 import { exportOf, isUnready, obstacles, readiness } from "../readiness.js";
 import { count, number, sh } from "../text.js";
+import { ONLY_DEFAULT } from "./orders.js";
 import { budgetBar } from "./usage.js";
 import { absence, state } from "./workspaces.js";
 
@@ -142,6 +143,7 @@ async function sample(cluster, kind, namespace) {
     error: /** @type {import("../api.js").ApiError | undefined} */ (page.error),
     count: items.length,
     isCut: Boolean(page.metadata?.continue),
+    hasFallenBack: Boolean(page.hasFallenBack),
     unready: states.filter(({ state }) => isUnready(state)),
   };
 }
@@ -161,13 +163,15 @@ function unready({ bindings, rows, total }, path) {
       [badge(state.tone, state.title), h("p.note", {}, state.detail)],
     ],
   }));
-  const isPartial = rows.length < total || rows.some((row) => row.isCut || (row.error && row.error.code !== 403));
+  const isPartial = rows.length < total || rows.some((row) => row.isCut);
+  const isWhole = !isPartial && rows.length > 0 && !rows.some((row) => row.error || row.hasFallenBack);
   return [
     table(
       ["Order", "Kind", "Namespace", "State"],
       lines,
-      isPartial ? "None of the examined orders waits." : badge("good", "No order waits."),
+      isWhole ? badge("good", "No order waits.") : "None of the orders counted below waits.",
     ),
+    rows.some((row) => row.hasFallenBack) && h("p.note", {}, ONLY_DEFAULT),
     (isPartial || all.length > UNREADY_MAX) &&
       h(
         "p.note",
@@ -196,8 +200,8 @@ function kindTable({ rows, total, next }, path, namespace) {
       error
         ? h("span.note", {}, error.code === 403 ? "you may not list them" : error.message)
         : [
-            `${number(found)}${isCut ? " or more" : ""} `,
-            unready.length > 0 && badge("warn", `${unready.length} not ready`),
+            `${number(found)}${isCut ? " or more" : ""}`,
+            unready.length > 0 && [", ", badge("warn", `${unready.length} not ready`)],
           ],
     ],
   }));

@@ -79,6 +79,8 @@ async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
     assert_eq!(user["extra"]["shop.example/tier"], json!(["cluster:root"]));
     assert_eq!(user["extra"]["authentication.kcp.io/scopes"], json!([format!("cluster:{}", us.id(&own).await)]));
     // She is not the alice of the platform.
+    let tree = us.get_by(&token, &format!("{own}/access/tree?under=root")).await.expect(200);
+    assert_eq!(json!([tree["total"], tree["items"][0]["path"]]), json!([1, "root:acme:shop:open"]));
     us.by(&token, &format!("POST {own}{WORKSPACES}"), &named("child")).await.expect(201);
     us.by(&token, &format!("POST {own}{WORKSPACES}/child/move"), &json!({"parent": "root:acme"})).await.expect(403);
 
