@@ -61,7 +61,7 @@ impl Console {
         let guard = Guard { port: address.port(), secret: secret() };
         let url = format!("http://{address}{}?secret={}", hanse_console::HOME, guard.secret);
         output::show(&format!("{url}\n"))?;
-        let relay = Relay::new(&self.kube)?;
+        let relay = Relay::new(&self.kube.pinned()?)?;
         output::say(&format!("the page reads as the user of the context {}; Ctrl-C ends it", context.name));
         if !self.no_open && desktop::has_browser() {
             desktop::open(&url);

@@ -96,6 +96,11 @@ impl Kube {
         }
     }
 
+    /// A client that keeps to the selected context, also if the kubeconfig gets another current one.
+    pub(crate) fn pinned(&self) -> Result<Self, ClientError> {
+        Ok(Self { context: Some(self.context()?.name), ..self.clone() })
+    }
+
     /// A client that sends all requests to this region.
     pub(crate) fn via(&self, name: &str) -> Result<Self, ClientError> {
         let mut regions = self.context()?.regions();
