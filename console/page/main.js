@@ -39,6 +39,8 @@ let pausedAt = "";
 /** Whether a screen reader is to hear what a search or a filter has found. */
 let announcesResult = false;
 let typing = 0;
+/** The title at the last navigation. A timer can draw the next page before the browser reports its address. */
+let visited = "";
 
 function draw() {
   if (!user) return;
@@ -131,6 +133,7 @@ async function enter() {
   }
   syncPause();
   draw();
+  visited = document.title;
   // Ages grow also while nothing arrives.
   setInterval(() => document.hidden || pausedAt || draw(), 1000);
 }
@@ -178,12 +181,12 @@ document.addEventListener("visibilitychange", syncPause);
 addEventListener("resize", draw);
 part("skip").addEventListener("click", focusHeading);
 addEventListener("hashchange", () => {
-  const title = document.title;
   clearTimeout(typing);
   announcesResult = true;
   draw();
   for (const input of document.querySelectorAll("input")) input.value = input.defaultValue;
-  if (document.title !== title) scrollTo(0, 0);
-  if (document.title !== title || document.activeElement === document.body) focusHeading();
+  if (document.title !== visited) scrollTo(0, 0);
+  if (document.title !== visited || document.activeElement === document.body) focusHeading();
+  visited = document.title;
 });
 void start();

@@ -294,7 +294,7 @@ test("a large tree comes in pages, and all works by keyboard", async () => {
   await owner.go("catalog");
   await press("Workspaces");
   await owner.shows(WHERE, "staging", /\d+ more in root:many/, "81 workspaces");
-  assert.equal(await page.evaluate("document.activeElement.tagName"), "H1");
+  await page.waitForSelector("h1:focus");
   await owner.inspect("tree");
   await press(await page.locator(".more", { hasText: "root:many" }).innerText());
   await owner.shows(WHERE, "w100", "w149", "70 workspaces");
