@@ -39,8 +39,9 @@ async fn rows_and_counts_cover_only_what_the_user_may_enter() {
         assert_eq!(tree(region, "nina", "under=root:globex").await, tree(region, "nina", "under=root:none").await);
         assert_eq!(tree(region, "nina", "search=globex").await["total"], 0);
     }
+    // An impersonated user counts only in the workspace that has allowed it, here `root`.
     let as_nina = all[0].by_with("admin", "GET //access/tree", &[("impersonate-user", "nina")], &Value::Null).await;
-    assert_eq!(rows(&as_nina.expect(200)), "0 root 1, 1 root:acme:shop 0");
+    assert_eq!(rows(&as_nina.expect(200)), "0 root 0");
     all[0].get_by("", "//access/tree").await.expect(403);
 }
 
