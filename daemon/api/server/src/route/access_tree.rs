@@ -103,7 +103,8 @@ fn item(state: &State, user: &User, entry: &Entry<'_>, depth: usize, (children, 
     // These texts are in objects of the parent, which the user may be unable to read.
     if user.is_administrator() && phase_of(&workspace) != "Ready" {
         let mounted = mount::reference(state, id).and_then(|(parent, name)| mount::get(state, MOUNTS, &parent, &name));
-        let failed = items(&workspace["status"]["conditions"]).iter().find(|own| own["status"] == "False");
+        // Some conditions, such as `ContentLost`, are true for a fault. Those that are fine have no message.
+        let failed = items(&workspace["status"]["conditions"]).iter().find(|own| !text(&own["message"]).is_empty());
         if let Some(status) = mounted.as_ref().map(|own| &own["status"]).or(failed) {
             item["message"] = text(&status["message"]).into();
         }

@@ -78,3 +78,15 @@ async fn a_region_that_is_away_keeps_its_rows_and_says_their_age() {
     let page = tree(&all[0], "bob", "").await;
     assert_eq!((&*rows(&page), &page["incomplete"]), ("0 root 0", &json!(["us"])));
 }
+
+#[tokio::test]
+async fn only_an_administrator_reads_why_a_workspace_is_not_ready() {
+    let all = tenants().await;
+    let lost = json!({"type": "ContentLost", "status": "True", "message": "gone", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = json!({"status": {"phase": "Unavailable", "conditions": [lost]}});
+    all[0].by("master", &format!("PATCH {WORKSPACES}/acme/status"), &status).await.expect(200);
+    for (user, message) in [("admin", json!("gone")), ("alice", Value::Null)] {
+        let own = tree(&all[0], user, "under=root:acme").await["workspace"].take();
+        assert_eq!(json!([own["phase"], own["message"]]), json!(["Unavailable", message]), "{user}");
+    }
+}
