@@ -6,7 +6,6 @@ mod guard;
 mod relay;
 
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,13 +50,8 @@ pub(crate) struct Console {
 impl Console {
     /// Returns only with an error.
     pub(crate) fn run(&self) -> Result<(), ClientError> {
-        let (context, port) = (self.kube.context()?, self.port.unwrap_or(0));
-        let bind = async {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
-            std::io::Result::Ok((listener.local_addr()?, listener))
-        };
-        let wrong = |error| format!("127.0.0.1:{port} cannot be used: {error}: give another --port");
-        let (address, listener) = block_on(async { bind.await.map_err(wrong) }).map_err(ClientError::Refused)?;
+        let context = self.kube.context()?;
+        let (address, listener) = desktop::listen(self.port.unwrap_or(0)).map_err(ClientError::Refused)?;
         let guard = Guard { port: address.port(), secret: secret() };
         let url = format!("http://{address}{}?secret={}", hanse_console::HOME, guard.secret);
         output::show(&format!("{url}\n"))?;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -34,12 +33,7 @@ type Query = BTreeMap<String, String>;
 pub(super) fn log_in(issuer: &Issuer, port: u16) -> Result<Tokens, String> {
     let endpoint = issuer.endpoints.authorization_endpoint.as_ref().filter(|url| url.starts_with("https://"));
     let endpoint = endpoint.ok_or("the issuer offers no login by a browser over HTTPS: give --method device")?;
-    let bind = async {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
-        std::io::Result::Ok((listener.local_addr()?, listener))
-    };
-    let wrong = |error| format!("127.0.0.1:{port} cannot be used: {error}: give another --port");
-    let (address, listener) = block_on(async { bind.await.map_err(wrong) })?;
+    let (address, listener) = crate::desktop::listen(port)?;
     let redirect = format!("http://{address}{CALLBACK}");
     let [state, nonce, verifier] = [secret(), secret(), secret()];
     let fields = [("response_type", "code"), ("redirect_uri", &redirect), ("state", &state), ("nonce", &nonce)];
