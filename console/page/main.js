@@ -3,7 +3,7 @@
 import { changed, current, link } from "./address.js";
 import { get, whoAmI } from "./api.js";
 import { announce, h, part, update } from "./dom.js";
-import { Sources } from "./live.js";
+import { sleep, Sources } from "./live.js";
 import { IS_LOCAL, logIn, logOut, resume, useSecret } from "./login.js";
 import { command, heading, notice } from "./parts.js";
 import { catalog, exportsOfMine } from "./views/exports.js";
@@ -127,7 +127,7 @@ async function enter() {
         heading("Waiting for the platform", "The page tries again by itself."),
         notice("warn", error.message),
       );
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+      await sleep(RETRY_MS);
       return undefined;
     });
   }

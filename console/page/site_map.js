@@ -164,6 +164,6 @@ function box(site, hasDetails) {
  * @param {Site} site
  * @returns {import("./types").Tone}
  */
-export function toneOf({ up, members }) {
+function toneOf({ up, members }) {
   return up === 0 ? "bad" : up < members.length ? "warn" : "good";
 }
