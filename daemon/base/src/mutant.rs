@@ -57,6 +57,9 @@ mutants! {
     HeirNeverBelieved: "`store`: a group goes on believing the row of a former home alone.",
     AncestorsUnchecked: "`store`: a write must fit the budget of its own workspace only.",
     RemovalStaysLocal: "`api`: a region does not take over the removals of users that it has missed.",
+    PastDisplaces: "`store`: a new lineage puts its workspaces back at their old places.",
+    PastGrants: "`api`: a new lineage ignores the refusals in other regions' copies.",
+    EndedTokenReturns: "`api`: a removal names only the user's uid, so an old manifest brings the token back.",
 }
 
 impl Mutant {

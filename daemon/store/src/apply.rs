@@ -150,6 +150,7 @@ impl Steps<'_> {
             }
             Operation::Handover(_) => Err(malformed("a step of a move stands alone in its transaction")),
             Operation::Distrust { id, group } => self.distrust(&id, &group),
+            Operation::Yield(yielding) => self.give_way(yielding),
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
             Operation::Membership(change) => self.change_membership(change),

@@ -49,6 +49,10 @@ pub const WITH_CACHES: u8 = 7;
 pub const WITH_WAITING_CRDS: u8 = 7;
 /// The first format in which every daemon serves and finalizes a CRD in the core group.
 pub const WITH_CORE_CRDS: u8 = 7;
+/// The first format in which a new lineage yields to newer names: see [`crate::yielding`].
+pub const WITH_YIELDING: u8 = 8;
+/// The first format in which every daemon publishes the records of revocations.
+pub const WITH_REVOCATIONS: u8 = 8;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

@@ -57,6 +57,7 @@ fn grows(operation: &Operation, state: &State) -> bool {
         | Operation::AcceptAdoption(_)
         | Operation::Unstage { .. }
         | Operation::Distrust { .. }
+        | Operation::Yield(_)
         | Operation::Describe(_)
         | Operation::FoundRoot(_) => false,
     }

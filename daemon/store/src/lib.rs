@@ -61,6 +61,7 @@ pub mod staged;
 mod tenancy;
 pub mod transit;
 pub mod workspace;
+pub mod yielding;
 
 pub mod line;
 pub mod machine;

@@ -37,6 +37,18 @@ impl MemoryHome {
         Arc::new(Self { group, machine: Mutex::new(machine), hub })
     }
 
+    /// Replaces the state, as a snapshot does.
+    ///
+    /// # Panics
+    /// The state is another group's.
+    pub fn load(&self, state: &State) {
+        let mut bytes = Vec::new();
+        state.write(&mut bytes).expect("writing to memory cannot fail");
+        let mut machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
+        machine.restore(&mut bytes.as_slice()).expect("the state is this group's");
+        machine.publish();
+    }
+
     /// Applies the transactions as one log entry, publishes the state, and returns their outcomes.
     ///
     /// # Panics

@@ -5,8 +5,8 @@
 //! its documents, it would write different changes under sequence numbers that are already used. So it restarts each
 //! document under a higher generation, and a copy that sees the new generation replaces the whole document. That would
 //! lose the rows that only the copies have. Therefore the restored group sends its documents to another group only
-//! after it has examined that group's copy. The backup wins for the rows that it has. Any other row is kept, and marked
-//! as a workspace whose content is lost.
+//! after it has examined that group's copy. A row that the backup lacks is kept, and marked as a workspace whose
+//! content is lost. A row that it has yields to a newer name: see [`crate::yielding`].
 
 use std::sync::Arc;
 
@@ -257,15 +257,7 @@ impl State {
                 steps.write(row)?;
                 continue;
             }
-            // Claims the name anew, after all other claims: a workspace that has taken the name since keeps it.
-            let placement = Placement {
-                lamport: steps.state.tree.next_lamport(),
-                group: steps.state.group.clone(),
-                parent: last.parent.clone(),
-                name: last.name.clone(),
-                reserved: false,
-            };
-            let row = lost_row(&row, placement, restored_ms);
+            let row = lost_row(&row, &steps.returning_placements(&row, last), restored_ms);
             steps.state.clusters.insert(row.id.clone(), cluster_of(&row));
             if is_deleting(&row.content.unpack()) {
                 steps.state.ending_clusters.insert(row.id.clone());
@@ -293,12 +285,12 @@ impl State {
 }
 
 /// The row of a workspace whose content is lost.
-fn lost_row(row: &Row, placement: Placement, restored_ms: u64) -> Row {
+fn lost_row(row: &Row, placements: &[Placement], restored_ms: u64) -> Row {
     let with = |content: Bytes| Row {
         id: row.id.clone(),
         epoch: row.epoch,
         version: row.version.saturating_add(1),
-        placements: vec![placement.clone()],
+        placements: placements.to_vec(),
         deleted: false,
         content: content.into(),
         custody: row.custody.clone(),

@@ -136,7 +136,7 @@ impl Steps<'_> {
     /// A new placement by this group. The parent's home needs no reservation to assign a name.
     pub(crate) fn placement(&self, parent: &ClusterId, name: &str, reserved: bool) -> Placement {
         Placement {
-            lamport: self.state.tree.next_lamport(),
+            lamport: self.state.next_lamport(),
             group: self.state.group.clone(),
             parent: parent.clone(),
             name: Arc::from(name),

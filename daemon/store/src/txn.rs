@@ -23,6 +23,7 @@ use crate::object::Draft;
 use crate::restored::Learned;
 use crate::roster::MembershipChange;
 use crate::staged::Stage;
+use crate::yielding::Yielding;
 
 /// One transaction on one group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +78,7 @@ impl Txn {
             Operation::Salvage(_) => format::WITH_SALVAGE,
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
             Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
+            Operation::Yield(_) => format::WITH_YIELDING,
             _ => format::FIRST,
         };
         let is_newer = |precondition: &Precondition| {
@@ -274,6 +276,8 @@ pub enum Operation {
         /// The former home.
         group: GroupId,
     },
+    /// Changes a workspace's place, because another group has a newer row of it. Since [`format::WITH_YIELDING`].
+    Yield(Yielding),
 }
 
 /// A workspace to create.

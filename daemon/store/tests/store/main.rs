@@ -23,3 +23,4 @@ mod snapshot;
 mod staged;
 mod tree;
 mod waiting;
+mod yielding;

@@ -39,7 +39,7 @@ pub(crate) fn revived(name: &str, backup: &[u8], at_ms: u64) -> Machine {
 }
 
 /// Another group's copy of the documents, as the restored group pulls it.
-fn copy(from: &Machine, of: &Machine) -> Documents {
+pub(crate) fn copy(from: &Machine, of: &Machine) -> Documents {
     let owner = of.state().group();
     let mut copy = Documents::new(owner.clone(), ROWS_PER_DOCUMENT_MAX);
     let batch = from.state().copy_of(owner).changes_after(&Cursor::default(), usize::MAX, usize::MAX);
@@ -50,7 +50,7 @@ fn copy(from: &Machine, of: &Machine) -> Documents {
 }
 
 /// Another group's copy, split into the parts for `Operation::Learn`.
-fn parts(from: &Machine, of: &Machine) -> Vec<Learned> {
+pub(crate) fn parts(from: &Machine, of: &Machine) -> Vec<Learned> {
     Learned::parts(from.state().group(), &copy(from, of), &from.state().cursor(of.state().group()))
 }
 
