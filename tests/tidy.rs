@@ -78,6 +78,7 @@ const API: &str = "hanse-api";
 const API_LAYERS: &[&str] = &[
     "hanse-api-server",
     "hanse-api-workspace",
+    "hanse-api-revocation",
     "hanse-api-verbs",
     "hanse-api-admission",
     "hanse-api-export",

@@ -143,9 +143,9 @@ pub fn an_invitation() -> String {
 
 /// Decodes join requests and responses: each decoded message survives a round trip.
 pub fn join(bytes: &[u8]) -> bool {
-    let response = join::decode::<JoinResponse>(bytes);
+    let response = join::decode_response(bytes);
     if let Ok(response) = &response {
-        assert!(join::decode::<JoinResponse>(&join::encode(response)).as_ref() == Ok(response));
+        assert!(join::decode_response(&join::encode_response(response, u8::MAX)).as_ref() == Ok(response));
     }
     let ask = JoinDetails::decode(bytes);
     if let Ok((ask, _format)) = &ask {

@@ -43,13 +43,14 @@ use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::keys::signer;
-use crate::members::format::FormatRaiser;
+use crate::members::format::{FormatRaiser, allowed};
 use crate::members::reconciler::MembershipReconciler;
 use crate::members::site_keeper::SiteKeeper;
 use crate::peers::directory::Directories;
 use crate::peers::federation_impl::FederationImpl;
 use crate::peers::fence::Fence;
 use crate::peers::forwarding::Forwarding;
+use crate::peers::lineage_check::LineageCheck;
 use crate::peers::notice_exchange::{Hold, NoticeExchange};
 use crate::peers::peer_server::{OpenStreams, PeerServer};
 use crate::peers::publications::Publications;
@@ -250,11 +251,34 @@ impl Node {
             clock: Arc::clone(&self.clock),
             random: Arc::clone(&self.random),
             contacts: self.contacts.clone(),
+            lineage_check: self.start_lineage_check(&mut work, stops.work.clone()),
             region: config.region.clone(),
             founder: config.founder.clone(),
         };
         work.spawn_boxed(puller.run(runner));
         Tasks { work, peers }
+    }
+
+    /// Holds the requests of a new lineage until it is compared with the regions that it reaches.
+    fn start_lineage_check(&self, work: &mut JoinSet<()>, mut stop: watch::Receiver<bool>) -> Arc<LineageCheck> {
+        let check = Arc::new(LineageCheck {
+            home: Arc::clone(&self.home),
+            forwarding: self.forwarding.clone(),
+            api: Arc::clone(&self.api),
+            clock: Arc::clone(&self.clock),
+            allowed_format: allowed(&self.config),
+        });
+        if check.must_hold() {
+            self.api.hold(true);
+            let (check, federation) = (Arc::clone(&check), Arc::clone(&self.federation));
+            work.spawn_boxed(async move {
+                tokio::select! {
+                    _ = stop.wait_for(|stop| *stop) => check.api.hold(false),
+                    () = check.release(&*federation) => {}
+                }
+            });
+        }
+        check
     }
 
     /// Spreads and commits notices, and closes the API when the region has a later lineage.
@@ -319,6 +343,10 @@ impl Node {
         work.spawn_boxed(
             runner.clone().run(move || RemovalKeeper { home: Arc::clone(&home), clock: Arc::clone(&clock) }),
         );
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.journal_keeper()));
+        let api = Arc::clone(&self.api);
+        work.spawn_boxed(runner.clone().run(move || api.revoked_name_keeper()));
         let publications = Publications {
             federation: Arc::clone(&self.federation),
             directories: self.forwarding.directories().clone(),

@@ -15,6 +15,7 @@ pub(crate) mod directory;
 pub(crate) mod federation_impl;
 pub(crate) mod fence;
 pub(crate) mod forwarding;
+pub(crate) mod lineage_check;
 mod long_stream;
 pub(crate) mod name_messages;
 pub(crate) mod name_reservation;

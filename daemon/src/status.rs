@@ -227,6 +227,33 @@ pub(crate) struct DaemonStatus {
     /// The last comparison of its region's replicas; reported by a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) comparison: Option<Comparison>,
+    /// What its region's lineage has found in the other regions' copies, until somebody confirms it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) review: Option<ReviewSummary>,
+}
+
+/// The beginning of what `hanse review` lists.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ReviewSummary {
+    /// The changes that the region has repeated.
+    pub(crate) repeated: Excerpt,
+    /// Those that a person must decide about.
+    pub(crate) undecided: Excerpt,
+    /// The users and issuers that only other regions have.
+    pub(crate) people: Excerpt,
+    /// The regions that have not been compared yet.
+    pub(crate) waiting: Vec<String>,
+}
+
+/// The first few lines of a list.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Excerpt {
+    /// The length of the list.
+    pub(crate) count: usize,
+    /// Its first lines.
+    pub(crate) first: Vec<String>,
 }
 
 /// The result of comparing the states of a region's replicas.
@@ -317,6 +344,9 @@ pub(crate) struct CopyStatus {
     /// The workspace of one of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) left_out_of: Option<String>,
+    /// Whether the federation's users and issuers end with it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) ends_users: bool,
 }
 
 /// A replica's position in one group's documents.

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hanse_schema::kind::Subresource;
+use hanse_schema::people::BACKDATE_S;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use serde_json::{Value, json};
@@ -62,5 +63,3 @@ const USAGES: [&str; 3] = ["client auth", "digital signature", "key encipherment
 const REQUEST_BYTES_MAX: usize = 16 * 1024;
 /// Maximum lifetime of a certificate, and the default when the request names none.
 const LIFE_S_MAX: u64 = 365 * 24 * 3_600;
-/// Certificates are backdated by this much, for daemons whose clocks are behind.
-const BACKDATE_S: u64 = 300;

@@ -42,10 +42,14 @@ pub enum ReconcilerName {
     Removals,
     /// ClusterCachedResources.
     Caches,
+    /// The records of revocations that no copy shows.
+    Revocations,
+    /// The names whose grants were ended in all workspaces.
+    RevokedNames,
 }
 
 impl ReconcilerName {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::Controllers,
         Self::Exports,
         Self::Mounts,
@@ -57,6 +61,8 @@ impl ReconcilerName {
         Self::Reports,
         Self::Removals,
         Self::Caches,
+        Self::Revocations,
+        Self::RevokedNames,
     ];
 
     pub(crate) fn as_str(self) -> &'static str {
@@ -72,6 +78,8 @@ impl ReconcilerName {
             Self::Reports => "reports",
             Self::Removals => "removals",
             Self::Caches => "caches",
+            Self::Revocations => "revocations",
+            Self::RevokedNames => "revoked-names",
         }
     }
 }

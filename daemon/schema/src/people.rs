@@ -9,6 +9,9 @@ pub const DIGITS: usize = 64;
 /// The rule for a user's name, as an error says it.
 pub const NAME_RULE: &str = "write at most 253 letters, digits and @.+_-, with a letter or digit first";
 
+/// The certificates that a workspace signs are backdated by this much, for daemons whose clocks are behind.
+pub const BACKDATE_S: u64 = 300;
+
 const TOKEN_PREFIX: &str = "hanse_";
 const NAME_BYTES_MAX: usize = 253;
 

@@ -6,6 +6,7 @@
 
 mod credentials;
 mod memory;
+mod review;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,11 @@ use hanse_store::state::ROOT;
 
 use crate::config::names::with_names;
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
+
+const GRANTS_END: &str = "past the limit only administrators list and create workspaces below that region's: bring it back, or raise copy_age_s_max";
+const USERS_END: &str = "past the limit the tokens of `hanse user add` and `hanse issuer add` get 503, and only administrators list \
+                         and create workspaces below that region's: bring it back, or raise copy_age_s_max; with \
+                         `users_outlast_copy = true` in [api] the tokens stay valid";
 
 /// Returns all findings, the most severe first.
 pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
@@ -35,6 +41,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     found.versions(regions);
     regions.iter().for_each(|region| found.service_account_keys(region));
     found.findings.extend(credentials::findings(regions));
+    found.findings.extend(regions.iter().flat_map(review::findings));
     found.findings.sort();
     found.findings
 }
@@ -403,7 +410,7 @@ impl Findings {
                 self.warning(
                     about.clone(),
                     format!("{its} is {} old, the limit is {}", span(copy.age_ms), span(copy.age_ms_max)),
-                    "past the limit only administrators list and create workspaces below that region's: bring it back, or raise copy_age_s_max",
+                    if copy.ends_users { USERS_END } else { GRANTS_END },
                 );
             } else if copy.lag_ms > COPY_LAG_MS {
                 self.warning(

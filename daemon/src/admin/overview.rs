@@ -1,6 +1,7 @@
 //! Reports the status of this daemon and of the federation. Handles requests from `hanse` and status requests from
 //! other daemons.
 
+mod access;
 mod collect;
 mod take_over;
 mod tree_digest;
@@ -10,7 +11,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use hanse_api_publication::copy;
 use hanse_api_server::api::Api;
-use hanse_api_server::api::people::{Command, Entry};
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName};
 use hanse_base::net::BoxFuture;
@@ -228,9 +228,14 @@ impl Overview {
     /// The fields of the status that the API server knows.
     fn of_api(&self) -> DaemonStatus {
         let Ok(api) = self.api() else { return DaemonStatus::default() };
+        let mut credentials = api.authenticator().fingerprints();
+        if self.config.workspaces.users_outlast_copy {
+            credentials.insert("users_outlast_copy in [api]".to_owned(), "true".to_owned());
+        }
         DaemonStatus {
-            credentials: Some(api.authenticator().fingerprints()),
+            credentials: Some(credentials),
             issuer_errors: api.issuer_errors(),
+            review: access::summary(&api.review_now()),
             service_account_keys: api.authenticator().issuer().map(|issuer| issuer.key_ids()).unwrap_or_default(),
             ..DaemonStatus::default()
         }
@@ -243,14 +248,6 @@ impl Overview {
             .ok_or("the daemon is still starting: try again")
     }
 
-    /// A daemon that has left its region has an old list, and cannot record a removal.
-    async fn people(&self, entry: Entry, command: Command) -> Result<Value, String> {
-        match self.removed() {
-            Some(why) => Ok(self.gone(&why)),
-            None => Box::pin(self.api()?.people(entry, command)).await,
-        }
-    }
-
     fn certificate_end_ms(&self) -> Option<u64> {
         let end = self.forwarding.mesh().certificate_end()?.duration_since(SystemTime::UNIX_EPOCH);
         Some(milliseconds(end.unwrap_or_default()))
@@ -258,14 +255,15 @@ impl Overview {
 
     fn copies(&self, view: &State) -> Vec<CopyStatus> {
         let age_ms_max = milliseconds(self.config.workspaces.copy_age_max);
-        let api = self.api().ok();
+        let (api, has_mortal_users) = (self.api().ok(), self.users_last().is_some());
         let status = |group| {
             let age_ms = milliseconds(copy::age(view, &group, self.clock.wall_ms())?);
             let lag_ms = api.as_ref().map_or(0, |api| milliseconds(api.lags().lag(view, &group)));
             let left_out = copy::left_out(view, &group);
             let left_out_of =
                 copy::first_left_out(view, &group).map(|id| view.tree().path(&id).unwrap_or_else(|| id.to_string()));
-            Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max, lag_ms, left_out, left_out_of })
+            let ends_users = has_mortal_users && view.owner_of_root() == Some(&group);
+            Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max, lag_ms, left_out, left_out_of, ends_users })
         };
         copy::groups(view).into_iter().filter_map(status).collect()
     }
@@ -444,13 +442,14 @@ impl Overview {
             Request::Takeover { region, confirm } => return self.take_over(&region, confirm).await,
             Request::Lineage {} => Ok(self.lineage()),
             Request::Distrust { name } => return self.api()?.distrust(&name).await,
-            Request::People { entry } => return self.people(entry, Command::List).await,
-            Request::AddPerson { entry, object } => {
-                let object =
-                    serde_json::from_str(&object).map_err(|error| format!("the object is no JSON: {error}"))?;
-                return self.people(entry, Command::Add(object)).await;
-            }
-            Request::RemovePerson { entry, name } => return self.people(entry, Command::Remove(name)).await,
+            Request::People { .. }
+            | Request::AddPerson { .. }
+            | Request::RemovePerson { .. }
+            | Request::RotateUser { .. }
+            | Request::RestorePeople { .. }
+            | Request::RevokeAll { .. }
+            | Request::Review {}
+            | Request::ConfirmReview {} => return Box::pin(self.about_access(request)).await,
             Request::Debug {} => {
                 let sources = self.sources.get().ok_or("the daemon is still starting: try again")?;
                 let status = self.own_status().await;

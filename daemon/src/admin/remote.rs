@@ -15,9 +15,9 @@ use crate::admin::files::Files;
 use crate::admin::socket::{Administration, Request, transfer};
 
 /// The requests that change nothing, for GET.
-const READS: [&str; 7] = ["version", "status", "tree", "explain", "members", "backup", "people"];
-/// The other requests of `hanse members`, `backup`, `restore`, `user` and `issuer`, for POST.
-const CHANGES: [&str; 10] = [
+const READS: [&str; 8] = ["version", "status", "tree", "explain", "members", "backup", "people", "review"];
+/// The other requests of `hanse members`, `backup`, `restore`, `user`, `issuer`, `revoke` and `review`, for POST.
+const CHANGES: [&str; 14] = [
     "promote",
     "demote",
     "remove",
@@ -28,6 +28,10 @@ const CHANGES: [&str; 10] = [
     "release",
     "add-person",
     "remove-person",
+    "rotate-user",
+    "restore-people",
+    "revoke-all",
+    "confirm-review",
 ];
 /// Each backup holds a thread and a snapshot. Above it: 429.
 const TRANSFERS_MAX: usize = 4;
@@ -97,8 +101,8 @@ fn parse(method: &Method, name: &str, query: &Query) -> Result<Request, ApiError
     // kubectl adds `timeout`, which the server has applied.
     for (key, text) in query.pairs().filter(|(key, _)| *key != "timeout") {
         let value = match key {
-            "recursive" | "copy" | "ask" => text.parse().map_or_else(|_| text.into(), Value::Bool),
-            "ids" | "released" => query.all(key).collect(),
+            "recursive" | "copy" | "ask" | "dry_run" => text.parse().map_or_else(|_| text.into(), Value::Bool),
+            "ids" | "released" | "names" => query.all(key).collect(),
             "options" => return Err(ApiError::BadRequest("give each option as a parameter of its own".to_owned())),
             _ => text.into(),
         };

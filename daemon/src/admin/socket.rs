@@ -147,6 +147,38 @@ pub(crate) enum Request {
         /// Its name.
         name: String,
     },
+    /// Replaces a user's token, or names the region that can.
+    #[serde(rename = "rotate-user")]
+    RotateUser {
+        /// The user.
+        name: String,
+        /// The SHA-256 of the new token.
+        token_hash: String,
+        /// When that ends.
+        #[serde(default)]
+        expires: Option<String>,
+    },
+    /// Takes back the users and issuers that `root` has lost, or names the region that can.
+    #[serde(rename = "restore-people")]
+    RestorePeople {
+        /// Which of them; all by default.
+        #[serde(default)]
+        names: Vec<String>,
+        /// Only lists them.
+        #[serde(default)]
+        dry_run: bool,
+    },
+    /// Ends all grants of a user or a group, in every region.
+    #[serde(rename = "revoke-all")]
+    RevokeAll {
+        /// A user's name, or `group:NAME`.
+        subject: String,
+    },
+    /// What the region's lineage has found in the other regions' copies of it.
+    Review {},
+    /// Returns that review, and ends it.
+    #[serde(rename = "confirm-review")]
+    ConfirmReview {},
     /// Plans to make this daemon its region's only member, from the data that it has.
     Takeover {
         /// Its region.

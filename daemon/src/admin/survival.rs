@@ -42,7 +42,7 @@ pub(crate) fn voters(region: &RegionStatus) -> &[u64] {
 }
 
 /// The notes of `hanse status`. Each line fits into 80 columns. `copy_age_max` is given if the federation has users or
-/// issuers.
+/// issuers that end with the copy of `root`.
 pub(crate) fn notes(regions: &[RegionStatus], copy_age_max: Option<Duration>) -> Vec<Note> {
     let exposed =
         |region: &&RegionStatus| region.founder && region.reachable && region.survives == Some(Survival::Zone);
@@ -58,7 +58,7 @@ pub(crate) fn notes(regions: &[RegionStatus], copy_age_max: Option<Duration>) ->
         all.push(Note {
             about: format!("region {}", home.region),
             what: format!("without it, users and issuers count for {limit} at most"),
-            remedy: "a stretched `root` removes this limit: `hanse explain root` says how".to_owned(),
+            remedy: "`users_outlast_copy = true` in [api] of each daemon removes this limit".to_owned(),
         });
     }
     all

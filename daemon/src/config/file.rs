@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hanse_api_egress::address::{AddressRules, Network};
+use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_server::fairness::Shares;
 use hanse_base::id::{DaemonId, RegionName, is_segment};
 use serde::Deserialize;
@@ -112,6 +113,8 @@ struct FileApi {
     client_certificates_through: Option<Vec<RegionName>>,
     tokens: NonEmptyPath,
     token_webhook: Option<NonEmptyPath>,
+    #[serde(default)]
+    users_outlast_copy: bool,
     authentication_config: Option<NonEmptyPath>,
     #[serde(default)]
     ca: Option<NonEmptyPath>,
@@ -215,6 +218,7 @@ impl File {
         }
         let daemon = *self.daemon.as_ref();
         let daemon_span = self.daemon.span();
+        let users_outlast_copy = self.api.users_outlast_copy;
         let api = self.api.check(directory, self.federation.as_ref(), lookup)?;
         let learners = check_learners(&self.member)?;
         let members = check_members(self.member, lookup)?;
@@ -264,7 +268,7 @@ impl File {
             fairness: self.fairness,
             audit: self.audit.map(|given| audit::check(given, directory)).transpose()?,
             raft,
-            workspaces: self.workspaces.check()?,
+            workspaces: WorkspaceLimits { users_outlast_copy, ..self.workspaces.check()? },
             encryption_keys: self.disk.encryption_keys.map(|keys| directory.join(keys)),
             disk_reserve_bytes: u64::from(self.disk.reserve_mb) << 20,
         })

@@ -106,6 +106,9 @@ pub(crate) struct JoinGrant {
     pub(crate) service_account_issuer: String,
     /// All daemons of the federation.
     pub(crate) members: Vec<Contact>,
+    /// The responding daemon's key of this name. It travels beside the grant: see [`encode_response`].
+    #[serde(skip)]
+    pub(crate) users_outlast_copy: bool,
 }
 
 /// The keys of a region.
@@ -172,6 +175,28 @@ pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, 
     }
 }
 
+/// Encodes a response. A joiner that reads an older format knows neither the settings nor their keys.
+pub(crate) fn encode_response(response: &JoinResponse, reads_format: u8) -> Bytes {
+    match response {
+        Ok(grant) if reads_format >= format::WITH_REVOCATIONS => {
+            encoded(WITH_SETTINGS, &(grant, grant.users_outlast_copy))
+        }
+        _ => encode(response),
+    }
+}
+
+/// Decodes a response.
+///
+/// # Errors
+/// The bytes are not a response of a known version.
+pub(crate) fn decode_response(bytes: &[u8]) -> Result<JoinResponse, JoinRefusal> {
+    let Some((&WITH_SETTINGS, rest)) = bytes.split_first() else { return decode(bytes) };
+    match postcard::take_from_bytes(rest) {
+        Ok(((grant, users_outlast_copy), [])) => Ok(Ok(JoinGrant { users_outlast_copy, ..grant })),
+        _ => Err(JoinRefusal),
+    }
+}
+
 /// Handles join requests.
 pub(crate) struct JoinServer {
     /// Changes the roster.
@@ -210,7 +235,7 @@ impl JoinServer {
             return asked.respond(serde_json::json!(response).to_string().into());
         }
         let from = asked.from;
-        let response: JoinResponse = match JoinDetails::decode(&asked.request) {
+        let response = match JoinDetails::decode(&asked.request) {
             Ok((ask, reads_format)) => {
                 let (token, name) = (ask.token.clone(), ask.name.clone());
                 let admitted = self.admit(ask, reads_format).await;
@@ -220,14 +245,14 @@ impl JoinServer {
                     }
                     Err(why) => tracing::warn!(%from, token, name, why, "a daemon may not join"),
                 }
-                admitted
+                encode_response(&admitted, reads_format)
             }
             Err(error) => {
                 tracing::warn!(%from, %error, "a daemon may not join");
-                Err(error.to_string())
+                encode(&JoinResponse::Err(error.to_string()))
             }
         };
-        asked.respond(encode(&response));
+        asked.respond(response);
     }
 
     async fn admit(&self, ask: JoinDetails, reads_format: u8) -> JoinResponse {
@@ -310,6 +335,7 @@ impl JoinServer {
             service_account_key: config.api.service_account_key.as_deref().map(read).transpose()?,
             service_account_issuer: config.api.service_account_issuer.clone(),
             members: contacts.collect(),
+            users_outlast_copy: config.workspaces.users_outlast_copy,
         })
     }
 }
@@ -347,6 +373,8 @@ pub(crate) fn key_of(request: &[u8]) -> Result<[u8; 32], String> {
 const VERSION: u8 = 2;
 /// Version byte of a request that includes the joiner's format.
 const WITH_FORMAT: u8 = 3;
+/// The version of a grant that is followed by the settings that a joiner takes over.
+const WITH_SETTINGS: u8 = 4;
 
 #[cfg(test)]
 mod tests {

@@ -12,7 +12,7 @@
 //!
 //! After a restore, other regions' copies of this group's documents may be newer than its own. The restored group
 //! restarts its documents under a higher generation, and serves them to a region only after it has read that region's
-//! copy. It keeps rows that it does not know, as workspaces whose content is lost.
+//! copy: see [`crate::peers::lineage_check`].
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,6 @@ use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_runner::runner::Runner;
 use hanse_store::home::Home;
-use hanse_store::restored::Learned;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_store::watch_hub::WatchHub;
@@ -47,6 +46,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::{group_of, region_of};
 use crate::peers::fence::unfenced;
 use crate::peers::forwarding::Forwarding;
+use crate::peers::lineage_check::LineageCheck;
 use crate::peers::roster_exchange;
 use crate::status::Lag;
 
@@ -62,6 +62,8 @@ pub(crate) struct TreePuller {
     pub(crate) random: Arc<dyn Random>,
     /// The replication progress for each other group.
     pub(crate) contacts: Contacts,
+    /// Compares a new lineage with a group, before the first session.
+    pub(crate) lineage_check: Arc<LineageCheck>,
     /// The local region.
     pub(crate) region: RegionName,
     /// The region that founded the federation.
@@ -237,7 +239,7 @@ impl TreePuller {
         // A linearizable read contains everything that this group has merged, so nothing is requested twice.
         let view = self.home.read_linearizable().await.map_err(|error| error.to_string())?;
         if view.must_learn_from(group) {
-            self.learn(group, daemon).await?;
+            Box::pin(self.lineage_check.compare(group, daemon)).await.map_err(|error| error.to_string())?;
         }
         let stream = self.forwarding.mesh().open(daemon, StreamKind::Tree).await.map_err(|error| error.to_string())?;
         let held = cursor_of(&view.cursor(group));
@@ -288,26 +290,6 @@ impl TreePuller {
                 Outcome::Refused(refusal) => tracing::warn!(%group, %refusal, "a region's news are not taken in"),
             }
         }
-        Ok(())
-    }
-
-    /// After a restore from a backup, learns from another group's copy of this group's documents. That group gets none
-    /// of the documents until then.
-    async fn learn(&self, group: &GroupId, daemon: DaemonId) -> Result<(), String> {
-        let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await?;
-        for part in Learned::parts(group, &copy, &heads) {
-            let operations = vec![Operation::Learn(part)];
-            let txn = Txn { time_ms: self.clock.wall_ms(), preconditions: Vec::new(), operations };
-            match self.home.submit(txn).await.map_err(|error| error.to_string())? {
-                Outcome::Done { .. } => {}
-                Outcome::Refused(refusal) => {
-                    tracing::error!(%group, %refusal, "what a group holds of our documents cannot be used");
-                    return Err(refusal.to_string());
-                }
-            }
-        }
-        let lost = self.home.read_local().restored().map_or(0, |restored| restored.lost);
-        tracing::info!(%group, rows = copy.len(), lost, "what another group holds of our documents was looked at");
         Ok(())
     }
 

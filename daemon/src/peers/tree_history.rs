@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::peers::forwarding::Forwarding;
+use crate::peers::lineage_check::{commit_rows, newer_rows};
 use crate::peers::tree_exchange::pull_copy;
 use crate::status::{Parting, Question};
 
@@ -101,6 +102,8 @@ impl HistoryCheck {
                 bail!(refusal);
             }
         }
+        let (_, newer_names) = newer_rows(&*self.home.read_linearizable().await?, group, &copy, false);
+        commit_rows(&*self.home, &*self.clock, newer_names).await?;
         tracing::error!(%group, lost, "this region had lost changes that another has seen: its part of the tree begins anew");
         self.note(group, true)
     }

@@ -1,11 +1,13 @@
-//! Gets the tree documents of a group that this region has never reached from the other regions' copies.
+//! Gets the tree documents of a group that this lineage has never reached from the other regions' copies.
 //!
 //! A region that joins while another is lost would otherwise lack the lost region's rows for good, and no path through
-//! one of its workspaces would resolve, although the workspaces below are alive.
+//! one of its workspaces would resolve, although the workspaces below are alive. A restored region would keep old rows
+//! of it, whose names other workspaces have taken since.
 //!
-//! The relaying region could forge these rows. That gives it no new power: this region has no row of the owner yet, so
-//! it would also believe the same ids in the relaying region's own documents (`hanse_store::ownership`). After the first
-//! whole copy, or the first session with the owner, only the owner's changes count. The owner checks a relayed copy like
+//! The relaying region could forge these rows. That gives it no new power over a new region: that has no row of the owner
+//! yet, so it would also believe the same ids in the relaying region's own documents (`hanse_store::ownership`). A new
+//! lineage believes the others about its own rows, too. After the first session with the owner, and in a new region after
+//! the first whole copy, only the owner's changes count. The owner checks a relayed copy like
 //! any other before it continues it ([`super::tree_history`]).
 
 use std::collections::BTreeSet;
@@ -29,9 +31,12 @@ impl TreePuller {
     /// have responded in this term.
     pub(super) async fn relay(&self, owner: &GroupId, failures: u32, relayed: &mut BTreeSet<RegionName>) {
         let away = region_of(owner);
-        if failures < FAILURES_MIN || !takes_relay(&self.home.read_local(), owner) {
+        let view = self.home.read_local();
+        let is_missed = view.must_learn_from(owner) && !self.forwarding.reaches(&away);
+        if (failures < FAILURES_MIN && !is_missed) || !takes_relay(&view, owner) {
             return;
         }
+        drop(view);
         let regions = self.forwarding.directories().now().regions().clone();
         for region in regions {
             if region == away || region == self.region || relayed.contains(&region) || !self.forwarding.reaches(&region)
@@ -96,10 +101,11 @@ impl TreePuller {
 }
 
 /// Whether others may still supply a group's documents: no whole copy has been relayed, and the group is known only by
-/// introduction. Every session with it begins with its own roster, whose version is above 0.
+/// introduction. Every session with it begins with its own roster, whose version is above 0. Or this lineage has not met it.
 fn takes_relay(state: &State, owner: &GroupId) -> bool {
-    state.membership().neighbours().get(&region_of(owner)).is_some_and(|roster| roster.version == 0)
-        && state.get(&record_key(owner)).is_none()
+    let is_introduced =
+        state.membership().neighbours().get(&region_of(owner)).is_some_and(|roster| roster.version == 0);
+    (is_introduced && state.get(&record_key(owner)).is_none()) || state.must_learn_from(owner)
 }
 
 /// The key of the record that names the region whose whole copy of a group's documents was merged.

@@ -10,6 +10,9 @@ use crate::keys::pki::{SECRET, write_file};
 use crate::members::join::Contact;
 use crate::setup::machine::Machine;
 
+const USERS_OUTLAST_COPY: &str =
+    "# The federation's users and issuers stay valid while the region of `root` is away.\nusers_outlast_copy = true\n";
+
 /// A daemon's identity within its federation.
 pub(super) struct Membership<'a> {
     pub(super) federation: &'a str,
@@ -20,6 +23,8 @@ pub(super) struct Membership<'a> {
     pub(super) joined: bool,
     pub(super) url: &'a str,
     pub(super) issuer: &'a str,
+    /// The federation's value of the key of this name.
+    pub(super) users_outlast_copy: bool,
     pub(super) others: &'a [Contact],
 }
 
@@ -36,7 +41,7 @@ pub(super) fn write(machine: &Machine, membership: &Membership<'_>) -> anyhow::R
 }
 
 fn render(machine: &Machine, membership: &Membership<'_>) -> String {
-    let Membership { federation, region, founder, daemon, joined, url, issuer, others } = membership;
+    let Membership { federation, region, founder, daemon, joined, url, issuer, others, .. } = membership;
     let Machine { name, api_listen, peers_listen, .. } = machine;
     let state = if machine.keys() == machine.state { String::new() } else { format!("{}/", machine.state.display()) };
     let line = |key: &str, file: &str| {
@@ -46,6 +51,7 @@ fn render(machine: &Machine, membership: &Membership<'_>) -> String {
     // Without the key, programs that do not know it can read the file.
     let site = machine.site.as_ref().map(|site| format!("\n# Where this daemon stands.\nsite = \"{site}\"\n"));
     let site = site.unwrap_or_default();
+    let outlast = if membership.users_outlast_copy { USERS_OUTLAST_COPY } else { "" };
     let is_listed = founder == region || others.iter().any(|other| other.region == **founder);
     let removed = if is_listed { "" } else { "founder_removed = true\n" };
     let mut text = format!(
@@ -75,7 +81,7 @@ client_ca = "client-ca.crt"
 tokens = "tokens.csv"
 # authentication_config = "oidc.yaml"
 {signing}service_account_issuer = "{issuer}"
-
+{outlast}
 # Other daemons, over UDP.
 [peers]
 listen = "{peers_listen}"

@@ -133,7 +133,17 @@ fn found(machine: &Machine, region: &RegionName, url: &str) -> Result<Config> {
     let issuer = &format!("https://hanse.{federation}");
     config_text::write(
         machine,
-        &Membership { federation, region, founder: region, daemon, joined: false, url, issuer, others: &[] },
+        &Membership {
+            federation,
+            region,
+            founder: region,
+            daemon,
+            joined: false,
+            url,
+            issuer,
+            users_outlast_copy: true,
+            others: &[],
+        },
     )
 }
 

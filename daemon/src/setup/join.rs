@@ -20,7 +20,7 @@ use rcgen::{CertificateParams, KeyPair};
 use crate::config::{CERTIFICATE_LIFE, Config, group_of};
 use crate::keys::authority::{RegionAuthority, Root};
 use crate::keys::pki::{PUBLIC, PkiError, SECRET, exists, make_signing_key, read_file, write_file};
-use crate::members::join::{self, JoinDetails, JoinGrant, JoinRefusal, JoinResponse};
+use crate::members::join::{self, JoinDetails, JoinGrant, JoinRefusal};
 use crate::members::join_token::Invitation;
 use crate::replica::lineage;
 use crate::setup::config_text::{self, Membership};
@@ -142,7 +142,7 @@ pub(crate) async fn join(args: JoinArgs) -> anyhow::Result<()> {
     check_founder(&args, &machine, &invitation, &target).await?;
     let asked = async |request| {
         let response = call(&invitation.addresses, &target, request).await;
-        anyhow::Ok(join::decode::<JoinResponse>(&response.map_err(|error| nobody(&error, &invitation))?)?)
+        anyhow::Ok(join::decode_response(&response.map_err(|error| nobody(&error, &invitation))?)?)
     };
     let mut admission = asked(ask.encode()).await?;
     if admission.as_ref().is_err_and(|why| *why == JoinRefusal.to_string()) {
@@ -280,6 +280,7 @@ fn settle(args: &JoinArgs, machine: &Machine, federation: &str, admission: &Join
         joined: admission.keys.is_some(),
         url: machine.url.as_ref().unwrap_or(url),
         issuer: &admission.service_account_issuer,
+        users_outlast_copy: admission.users_outlast_copy,
         others: &admission.members,
     };
     config_text::write(machine, &membership).map(drop)

@@ -408,6 +408,7 @@ client_ca = "../pki/client-ca.crt"
 tokens = "../pki/tokens.csv"
 ca = "../pki/api-ca.crt"
 {SIGNING_KEY}
+users_outlast_copy = true
 
 [peers]
 listen = "{peers}"

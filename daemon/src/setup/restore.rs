@@ -360,6 +360,7 @@ fn configure(
         joined: false,
         url: machine.founding_url()?,
         issuer: like.map_or(usual_issuer.as_str(), |like| like.api.service_account_issuer.as_str()),
+        users_outlast_copy: like.is_some_and(|like| like.workspaces.users_outlast_copy),
         others: &others,
     };
     config_text::write(machine, &membership)

@@ -79,10 +79,14 @@ impl RestoreKeys<'_> {
             "other people's tokens are unknown here: add the lines of another region's {TOKENS} to {}",
             own.display()
         );
+        let is_old = exists(&given)? || admin_token(&self.root_dir.join("kubeconfig")).is_some();
         let (token, text) = if exists(&given)? {
             (Tokens::load_or_make(&given)?.kcp_admin, read_file(&given)?)
         } else if let Some(token) = admin_token(&self.root_dir.join("kubeconfig")) {
-            changes.push(format!("the token of {ADMIN_USER} is the one that `hansed init` made; {others}"));
+            changes.push(format!(
+                "the token of {ADMIN_USER} is that of {}, unless another region knows that it was replaced; {others}",
+                self.root_dir.join("kubeconfig").display()
+            ));
             let line = format!("{token},{ADMIN_USER},{ADMIN_USER},\"{ADMIN_GROUP}\"\n");
             (token, line)
         } else {
@@ -94,7 +98,12 @@ impl RestoreKeys<'_> {
             (Tokens::load_or_make(&new)?.kcp_admin, read_file(&new)?)
         };
         // As after `hansed join`, a further region keeps no secret that another one would accept.
-        let text = if is_founder { text } else { token_file::hashed(text.as_bytes())? };
+        let mut text = if is_founder { text } else { token_file::hashed(text.as_bytes())? };
+        if is_old {
+            let rows = token_file::rows(text.as_bytes())?;
+            text = format!("{}\n", text.trim_end());
+            text.extend(rows.iter().map(|(token, _)| token_file::unconfirmed_line(token)));
+        }
         self.place(TOKENS, &text, SECRET, changes)?;
         Ok(token)
     }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
+use hanse_api_publication::removal::is_removed;
 
 /// Every region keeps them parsed in memory. Concurrent creations can pass a limit by their number.
 const USERS_MAX: u64 = 10_000;
@@ -17,7 +18,7 @@ const ISSUERS_MAX: u64 = 64;
 /// Checks a write. `old` is null for a creation.
 ///
 /// # Errors
-/// 403 at a limit; 422 for an issuer that would authenticate nobody; 503 during an upgrade.
+/// 403 at a limit; 422 for an ended token, or an issuer that would authenticate nobody; 503 during an upgrade.
 pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Result<(), ApiError> {
     let (state, is_issuer, name) = (context.home.read_local(), context.storage() == ISSUERS, metadata::name(object));
     // An older daemon of this region would leave the objects, and their deletions, out of what it publishes.
@@ -32,10 +33,17 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
         let why = format!("the federation has its limit of {limit} {}: remove some", context.kind.plural);
         return Err(ApiError::forbidden(context.subject(name), why));
     }
-    match is_issuer.then(|| mistake(context, object)).flatten() {
+    let has_ended = old.is_null() && is_removed(&state, text(&object["spec"]["tokenHash"]));
+    let mistake = if is_issuer { mistake(context, object) } else { has_ended.then(ended_token) };
+    match mistake {
         Some(cause) => Err(ApiError::invalid(&context.kind.group, &context.kind.kind, name, vec![cause])),
         None => Ok(()),
     }
+}
+
+fn ended_token() -> Cause {
+    let why = "this token was ended, and never counts again: leave the hash out, and type `hanse user rotate NAME`";
+    Cause::forbidden("spec.tokenHash", why)
 }
 
 fn mistake(context: &Context<'_>, issuer: &Value) -> Option<Cause> {

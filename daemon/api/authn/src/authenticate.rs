@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use hanse_base::id::{ClusterId, GroupId};
+use hanse_schema::people::named_by;
 use http::header::{AUTHORIZATION, HeaderMap};
 use rustls::server::danger::ClientCertVerifier;
 use tokio::sync::Notify;
@@ -193,7 +194,7 @@ impl Authenticator {
         let own: Vec<String> = self.issuer.iter().map(|issuer| issuer.audience().to_owned()).collect();
         // As upstream, tokens of the file and of OIDC are for the API itself.
         let for_api = desired.is_none_or(|desired| desired.iter().any(|audience| own.contains(audience)));
-        if for_api && let Some(user) = self.tokens.load().user(token) {
+        if for_api && let Some(user) = self.file_user(token)? {
             return Ok((Holder::Known(user), own));
         }
         let desired = desired.unwrap_or(&own);
@@ -222,6 +223,20 @@ impl Authenticator {
         reviewed.map(|(user, audiences)| (Holder::Known(user), audiences)).map_err(|last| why.unwrap_or(last))
     }
 
+    /// The user of a token of the file. A rotation ends it in every daemon, whatever the files say.
+    fn file_user(&self, token: &str) -> Result<Option<Arc<User>>, TokenError> {
+        let Some((hash, user)) = self.tokens.load().user(token) else { return Ok(None) };
+        if self.directory.as_ref().is_some_and(|directory| directory.has_ended(&hash)) {
+            return Err(TokenError::Ended("the token was ended: ask an administrator for the new one".to_owned()));
+        }
+        Ok(Some(user))
+    }
+
+    /// The token file's content.
+    pub fn tokens(&self) -> Arc<TokenTable> {
+        self.tokens.load_full()
+    }
+
     /// The user of a token that names an issuer of the file, or a user or an issuer of the federation.
     async fn person(&self, token: &str, now_ms: u64) -> Option<Result<Arc<User>, TokenError>> {
         if let Some(configuration) = self.configuration.load_full()
@@ -229,7 +244,8 @@ impl Authenticator {
         {
             return Some(user.map_err(TokenError::Oidc));
         }
-        self.directory.as_ref()?.user(token, now_ms).await
+        let replaces_file_token = named_by(token).is_some_and(|name| self.tokens.load().has_name(name));
+        self.directory.as_ref()?.user(token, replaces_file_token, now_ms).await
     }
 
     /// The issuers to advertise to `hanse login`: those of the file, and those of the federation that have another URL.
@@ -294,7 +310,15 @@ impl Authenticator {
 
     fn verify(&self, chain: &[Vec<u8>], now_ms: u64) -> Option<VerifiedChain> {
         let scoped = self.issuer.as_ref().and_then(|issuer| scoped::verify(issuer, chain, now_ms, &self.of_home));
-        scoped.or_else(|| certificate::verify(self.clients.as_deref()?, chain, now_ms))
+        let verified = scoped.or_else(|| certificate::verify(self.clients.as_deref()?, chain, now_ms));
+        verified.filter(|verified| !self.is_ended(verified))
+    }
+
+    /// Whether a workspace has signed the certificate before its user was removed.
+    fn is_ended(&self, verified: &VerifiedChain) -> bool {
+        let Some(directory) = self.directory.as_ref().filter(|_| verified.signer.is_some()) else { return false };
+        let ended_ms = directory.certificates_ended_ms(&verified.user.name);
+        ended_ms.is_some_and(|ended_ms| scoped::issued_ms(verified.valid_s.start) <= ended_ms)
     }
 
     fn still_holds(&self, verified: &VerifiedChain, now_ms: u64) -> bool {
@@ -302,7 +326,9 @@ impl Authenticator {
             let mut keys = self.issuer.iter().map(|issuer| issuer.public_keys()).chain((self.of_home)(cluster));
             keys.any(|keys| keys.all().any(|key| key.id == *id))
         };
-        verified.valid_s.contains(&(now_ms / 1_000)) && verified.signer.as_ref().is_none_or(has_key)
+        verified.valid_s.contains(&(now_ms / 1_000))
+            && verified.signer.as_ref().is_none_or(has_key)
+            && !self.is_ended(verified)
     }
 }
 

@@ -22,7 +22,19 @@ pub const EXPIRES: &str = "authentication.hanse.dev/expires";
 /// Authenticates the tokens of FederationUsers and FederationIssuers.
 pub trait Directory: Send + Sync {
     /// The token's user, or the reason for rejecting it. `None` if the token names no such user or issuer.
-    fn user<'a>(&'a self, token: &'a str, now_ms: u64) -> BoxFuture<'a, Option<Result<Arc<User>, TokenError>>>;
+    /// `replaces_file_token` says that the token file has a user of the name in the token.
+    fn user<'a>(
+        &'a self,
+        token: &'a str,
+        replaces_file_token: bool,
+        now_ms: u64,
+    ) -> BoxFuture<'a, Option<Result<Arc<User>, TokenError>>>;
+
+    /// Whether the token with this SHA-256 was ended, by a removal or a rotation.
+    fn has_ended(&self, token_hash: &[u8; 32]) -> bool;
+
+    /// The time up to which the certificates that workspaces have signed for this name are void.
+    fn certificates_ended_ms(&self, name: &str) -> Option<u64>;
 }
 
 /// Whether a FederationUser has this token. It compares hashes, so its time reveals nothing of the token.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
+use hanse_schema::people::digits;
 use ring::digest::SHA256;
 
 use crate::config_file::{self, FileError};
@@ -12,9 +13,18 @@ use crate::external;
 use crate::fingerprint::{self, Fingerprints};
 use crate::user::User;
 
+/// Begins a comment that names a token by its hash. `hansed restore` has taken that token from an old file, so it ends if
+/// another region has another token for its user.
+pub const UNCONFIRMED: &str = "# unconfirmed: ";
+
 /// The token file's content. Only hashes are kept and compared, so the time of a look-up reveals nothing of a token.
 #[derive(Default)]
-pub struct TokenTable(HashMap<[u8; 32], Arc<User>>);
+pub struct TokenTable {
+    users: HashMap<[u8; 32], Arc<User>>,
+    names: BTreeSet<String>,
+    /// The hashes that lines with [`UNCONFIRMED`] name.
+    unconfirmed: Vec<[u8; 32]>,
+}
 
 impl TokenTable {
     /// Reads lines of the form `token,user,uid,"group1,group2"`; the groups are optional. Semicolons or tabs may separate the
@@ -23,27 +33,50 @@ impl TokenTable {
     /// # Errors
     /// Names the first line that is not understood. The line itself is never shown: it holds a secret.
     pub fn parse(file: impl AsRef<[u8]>) -> Result<Self, FileError> {
-        Ok(Self(rows(file.as_ref())?.into_iter().map(|(token, user)| (hash_of(&token), Arc::new(user))).collect()))
+        let rows = rows(file.as_ref())?;
+        let text = config_file::text(file.as_ref())?;
+        Ok(Self {
+            names: rows.iter().map(|(_, user)| user.name.clone()).collect(),
+            users: rows.into_iter().map(|(token, user)| (hash_of(&token), Arc::new(user))).collect(),
+            unconfirmed: text.lines().filter_map(|line| written_hash(line.strip_prefix(UNCONFIRMED)?.trim())).collect(),
+        })
+    }
+
+    /// Whether a user of this name has a token.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.names.contains(name)
+    }
+
+    /// The tokens of a name: each hash in hexadecimal, with its user.
+    pub fn of_name(&self, name: &str) -> BTreeMap<String, Arc<User>> {
+        let named = self.users.iter().filter(|(_, user)| user.name == name);
+        named.map(|(hash, user)| (digits(hash), Arc::clone(user))).collect()
+    }
+
+    /// The user's name and the hash, in hexadecimal, of each token that is marked as [`UNCONFIRMED`].
+    pub fn unconfirmed(&self) -> Vec<(String, String)> {
+        self.unconfirmed.iter().filter_map(|hash| Some((self.users.get(hash)?.name.clone(), digits(hash)))).collect()
     }
 
     /// One fingerprint for all tokens of each user.
     pub(crate) fn fingerprints(&self) -> Fingerprints {
         let mut by_name = BTreeMap::<&str, BTreeSet<_>>::new();
-        for (hash, user) in &self.0 {
+        for (hash, user) in &self.users {
             by_name.entry(&user.name).or_default().insert((hash, &user.uid, BTreeSet::from_iter(&user.groups)));
         }
         by_name.iter().map(|(name, rows)| fingerprint::of("the token of", name, rows)).collect()
     }
 
-    /// The user of a token.
-    pub(crate) fn user(&self, token: &str) -> Option<Arc<User>> {
-        self.0.get(&digest(token)).cloned()
+    /// The hash and the user of a token.
+    pub(crate) fn user(&self, token: &str) -> Option<([u8; 32], Arc<User>)> {
+        let hash = digest(token);
+        Some((hash, Arc::clone(self.users.get(&hash)?)))
     }
 }
 
 impl fmt::Debug for TokenTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "TokenTable({} tokens)", self.0.len())
+        write!(f, "TokenTable({} tokens)", self.users.len())
     }
 }
 
@@ -96,11 +129,17 @@ pub fn doubts(file: &[u8]) -> Vec<String> {
 /// As [`TokenTable::parse`].
 pub fn hashed(file: &[u8]) -> Result<String, FileError> {
     let line = |(token, user): (String, User)| {
-        let hash: String = hash_of(&token).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = digits(&hash_of(&token));
         let [name, uid, groups] = [user.name, user.uid, user.groups.join(",")].map(|cell| cell.replace('"', "\"\""));
         format!("{HASHED}{hash},\"{name}\",\"{uid}\",\"{groups}\"\n")
     };
     Ok(rows(file)?.into_iter().map(line).collect())
+}
+
+/// The comment line that marks a token, or its written hash, as [`UNCONFIRMED`].
+#[must_use]
+pub fn unconfirmed_line(token: &str) -> String {
+    format!("{UNCONFIRMED}{HASHED}{}\n", digits(&hash_of(token)))
 }
 
 fn hash_of(cell: &str) -> [u8; 32] {
@@ -218,7 +257,7 @@ mod tests {
         let file = "hush;\"a \"\"b\"\", c\";;x,y\n";
         let hashes = hashed(file.as_bytes()).unwrap();
         let table = TokenTable::parse(&hashes).unwrap();
-        assert_eq!(*table.user("hush").unwrap(), rows(file.as_bytes()).unwrap()[0].1);
+        assert_eq!(*table.user("hush").unwrap().1, rows(file.as_bytes()).unwrap()[0].1);
         assert!(!hashes.contains("hush") && table.user(hashes.split(',').next().unwrap()).is_none());
         assert_eq!(hashed(hashes.as_bytes()).unwrap(), hashes);
         assert!(rows(b"sha256 abcd,ann,1").is_err());

@@ -85,6 +85,17 @@ pub fn is_replaced_by(cluster: &str, resource: &str, namespace: &str, name: &str
     }
 }
 
+/// A default binding of `root` as an object.
+pub fn root_binding(name: &str) -> Option<Value> {
+    let binding = OF_ROOT.iter().find(|binding| binding.name == name)?;
+    let subjects = binding.subjects().map(|(kind, name)| json!({"kind": kind, "apiGroup": RBAC, "name": name}));
+    Some(json!({
+        "kind": "ClusterRoleBinding", "apiVersion": format!("{RBAC}/v1"), "metadata": {"name": name},
+        "subjects": Value::from_iter(subjects),
+        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": binding.role},
+    }))
+}
+
 /// The bindings of every logical cluster.
 pub(crate) static EVERYWHERE: LazyLock<Vec<RoleBinding>> = LazyLock::new(|| {
     let same = |role, group| binding(role, role, group);

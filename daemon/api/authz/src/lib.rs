@@ -18,9 +18,10 @@
 //!
 //! Sources: kubernetes.io/docs/reference/access-authn-authz/rbac, and kcp's pkg/authorization.
 //!
-//! Reading order: `rule`, `role`, [`defaults`], `identity`, [`platform`], `policy`, `decision`, `escalation`,
+//! Reading order: `rule`, [`intersection`], `role`, [`defaults`], `identity`, [`platform`], `policy`, `decision`, `escalation`,
 //! `impersonation`, `local`, `cache`, `policies`, [`expired`], [`subjects`], [`people`], `workspace_issuers`.
 
+pub mod intersection;
 pub mod rule;
 
 pub mod role;

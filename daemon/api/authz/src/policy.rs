@@ -21,11 +21,11 @@ use hanse_api_kinds::workspace_type::{BUILT_IN, WORKSPACE_TYPES};
 use hanse_api_publication::excerpt::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES};
 
 /// The storage resource name of Roles.
-pub(crate) const ROLES: &str = "roles.rbac.authorization.k8s.io";
+pub const ROLES: &str = "roles.rbac.authorization.k8s.io";
 /// The storage resource name of RoleBindings.
-pub(crate) const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
+pub const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
 /// The logical cluster whose roles and bindings count in all others of its region.
-pub(crate) const SHARED: &str = "system:admin";
+pub const SHARED: &str = "system:admin";
 /// The memory of the first nodes of the maps of one [`Rbac`].
 const RBAC_BYTES: usize = 2_048;
 

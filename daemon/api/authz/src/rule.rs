@@ -95,7 +95,7 @@ fn selected_name(selector: &str) -> Option<&str> {
 const FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"];
 
 /// A `PolicyRule`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rule {
     /// The allowed verbs; `*` matches all.
     pub verbs: Vec<String>,
@@ -120,7 +120,7 @@ impl Rule {
     }
 
     /// Serializes the rule as it appears in a role.
-    pub(crate) fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         let Self { verbs, groups, resources, names, paths } = self;
         let fields = FIELDS.into_iter().zip([verbs, groups, resources, names, paths]);
         fields.filter(|(_, list)| !list.is_empty()).map(|(name, list)| (name, Value::from(list.clone()))).collect()

@@ -10,6 +10,8 @@ pub struct WorkspaceLimits {
     /// Maximum age at which the copy of another region's access rules is used while that region is unreachable. Above
     /// it: 503.
     pub copy_age_max: Duration,
+    /// Whether the users and issuers in the copy of `root` stay valid beyond that age.
+    pub users_outlast_copy: bool,
     /// Maximum bytes of that copy, unless the daemon's memory allows less. Above it, the copy omits the objects of
     /// tenants who publish much.
     pub copy_bytes_max: u64,
@@ -25,6 +27,7 @@ impl Default for WorkspaceLimits {
     fn default() -> Self {
         Self {
             copy_age_max: Duration::from_secs(24 * 3600),
+            users_outlast_copy: false,
             copy_bytes_max: 512 << 20,
             objects_max: 1_000_000,
             bytes_max: 2 << 30,

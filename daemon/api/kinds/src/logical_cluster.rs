@@ -19,7 +19,7 @@ pub const LOGICAL_CLUSTERS: &str = "logicalclusters.core.kcp.io";
 /// Annotation with the path of the object's workspace.
 pub const PATH_ANNOTATION: &str = "kcp.io/path";
 /// With `true`, these annotations take a ready logical cluster offline. The second is kcp's older name.
-pub(crate) const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io/inactive"];
+pub const INACTIVE: [&str; 2] = ["core.kcp.io/inactive", "internal.kcp.io/inactive"];
 /// Annotations that replace the region's limits for one logical cluster. 0 lifts a limit.
 pub const OBJECTS_MAX: &str = "core.kcp.io/max-total-objects";
 /// The annotation that replaces the region's limit on the bytes of one logical cluster. 0 lifts the limit.

@@ -47,6 +47,18 @@ pub fn confirmed_ms(state: &State, group: &GroupId) -> Option<u64> {
     cursor(state, group).map(|cursor| cursor.confirmed_ms)
 }
 
+/// Whether a list of the group's publications was ever completed here.
+#[must_use]
+pub fn exists(state: &State, group: &GroupId) -> bool {
+    state.get(&cursor_key(group)).is_some()
+}
+
+/// The group's revision up to which the copy has all its changes.
+#[must_use]
+pub fn revision(state: &State, group: &GroupId) -> Option<Revision> {
+    cursor(state, group).map(|cursor| cursor.revision)
+}
+
 /// The groups of which a copy exists.
 #[must_use]
 pub fn groups(state: &State) -> Vec<GroupId> {
@@ -75,7 +87,7 @@ pub fn left_out(state: &State, group: &GroupId) -> u64 {
 }
 
 /// The number of markers of one logical cluster.
-pub(crate) fn left_out_of(state: &State, group: &GroupId, cluster: &ClusterId) -> u64 {
+pub fn left_out_of(state: &State, group: &GroupId, cluster: &ClusterId) -> u64 {
     state.count(&scope(group, LEFT_OUT, Some(cluster)))
 }
 
@@ -115,7 +127,11 @@ pub(crate) fn cursor(state: &State, group: &GroupId) -> Option<Cursor> {
     serde_json::from_slice(&state.get(&cursor_key(group))?.bytes()).ok()
 }
 
-pub(crate) fn cursor_key(group: &GroupId) -> Key {
+/// The key of the copy's cursor. Every commit of the mirror demands that the cursor is unchanged.
+///
+/// # Panics
+/// Never: the name of a group is a segment.
+pub fn cursor_key(group: &GroupId) -> Key {
     Key::new(CURSORS, &place(group), "", group.as_str()).expect("the name of a group is a segment")
 }
 

@@ -37,11 +37,15 @@ pub const DECIDING: [&str; 9] = [
 ];
 /// The published resources, in the order of their keys. An object in a namespace is published as `<namespace>/<name>`.
 pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let of_regions = [SHARDS, hanse_store::budget::report::RESOURCE, crate::removal::RESOURCE];
-    let mut all = [&OF_ALL[..], &OF_PROVIDERS, &PEOPLE, &[LOGICAL_CLUSTERS], &of_regions].concat();
+    let of_regions = [SHARDS, hanse_store::budget::report::RESOURCE];
+    let refusals = [crate::removal::RESOURCE, crate::revoked_name::RESOURCE, JOURNAL];
+    let mut all = [&OF_ALL[..], &OF_PROVIDERS, &PEOPLE, &[LOGICAL_CLUSTERS], &of_regions, &refusals].concat();
     all.sort_unstable();
     all
 });
+
+/// The storage name of the records of revocations in objects that are not published themselves.
+pub const JOURNAL: &str = "records/revocations";
 
 /// Annotation of a LogicalCluster: alternatives separated by `;`, each a list of groups separated by `,`.
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
@@ -160,13 +164,13 @@ pub(crate) fn short_binding(binding: &Value) -> Value {
 }
 
 /// Whether a default role may have this name. A stored role takes that role's rules away, even if it has none itself.
-fn may_replace_default(name: &str) -> bool {
+pub fn may_replace_default(name: &str) -> bool {
     name.starts_with("system:") || ["cluster-admin", "admin", "edit", "view"].contains(&name)
 }
 
 /// Whether other regions need a rule. They authorize only non-resource URLs, kcp's kinds and impersonation. The caller
 /// keeps all rules of a provider, because any may be part of a maximal permission policy.
-fn counts_elsewhere(rule: &Value) -> bool {
+pub fn counts_elsewhere(rule: &Value) -> bool {
     let texts = |field| rule[field].as_array().into_iter().flatten().filter_map(Value::as_str);
     texts("nonResourceURLs").next().is_some()
         || texts("apiGroups").any(|group| group == "*" || group.ends_with(".kcp.io"))

@@ -18,7 +18,7 @@
 //! tenants.
 //!
 //! Reading order: `excerpt`, `parameters`, `index`, `message`, `rank`, `pages`, `source`, [`copy`], [`stay`], `intake`,
-//! [`mirror`], [`lag`], `region_keys`, [`removal`].
+//! [`mirror`], [`lag`], `region_keys`, [`removal`], [`revoked_name`].
 
 pub mod excerpt;
 pub mod index;
@@ -34,4 +34,5 @@ pub mod lag;
 pub mod mirror;
 pub mod region_keys;
 pub mod removal;
+pub mod revoked_name;
 pub mod stay;

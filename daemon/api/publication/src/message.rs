@@ -3,6 +3,7 @@
 
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision};
 use hanse_store::key::Key;
+use hanse_store::record;
 use http_body_util::{BodyExt, Limited};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -148,6 +149,30 @@ pub enum PublicationError {
     /// The publishing group rejected the request, or sent a response that this daemon cannot parse.
     #[error("{0}")]
     Refused(String),
+}
+
+/// Fetches the `spec` of all records of a published kind from a group. It ends after `pages_max` pages.
+pub async fn records(
+    federation: &dyn Federation,
+    group: &GroupId,
+    resource: &str,
+    pages_max: usize,
+) -> Result<Vec<Value>, PublicationError> {
+    // No name of a record sorts before this one.
+    let mut after = (resource.to_owned(), record::cluster(), "!".to_owned());
+    let mut specs = Vec::new();
+    for _ in 0..pages_max {
+        let request = PublicationRequest::List { after: Some(after), small_bytes: None, before_rank: None };
+        let Page { mut items, more, .. } = ask(federation, group, &request).await?;
+
+        let last = items.last().filter(|last| more && last.resource == resource);
+        let next = last.map(|last| (last.resource.clone(), last.cluster.clone(), last.name.clone()));
+        items.retain(|item| item.resource == resource);
+        specs.extend(items.into_iter().filter_map(|item| Some(item.object?.get_mut("spec")?.take())));
+        let Some(next) = next else { break };
+        after = next;
+    }
+    Ok(specs)
 }
 
 /// Sends a request to a daemon of the group.

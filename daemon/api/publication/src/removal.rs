@@ -2,11 +2,14 @@
 //!
 //! A removal is a record that names the object's uid. Each region publishes its records, and takes over those of all
 //! others. So a removal travels through any region, and outlives the region where it began. The home of `root` then
-//! deletes the object. The record stays for `KEPT`, so that a restore of that home revives nobody.
+//! deletes the object. The record stays, so that a restore of that home revives nobody.
+//!
+//! A second record names the hash of the user's token in place of a uid. So the token also stays void in a new object,
+//! and in a token file. Older versions pass that record on like any other.
 //!
 //! A compromised region can therefore remove any user, but add none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,14 +18,18 @@ use hanse_base::mutant::Mutant;
 use hanse_base::net::BoxFuture;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{Changes, Wake};
-use hanse_schema::people::is_user_name;
+use hanse_schema::metadata;
+use hanse_schema::people::{is_digits, is_user_name};
+use hanse_schema::value::text;
 use hanse_store::home::{Home, HomeError};
 use hanse_store::key::{Key, Scope};
-use hanse_store::published::PEOPLE;
+use hanse_store::object::Object;
+use hanse_store::published::{PEOPLE, USERS};
 use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::copy::{self, Origin};
 use crate::excerpt::scope;
@@ -31,10 +38,12 @@ use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 
 /// The storage name of the records.
 pub const RESOURCE: &str = "records/removals";
-/// The time for which a record outlives its object.
+/// The least time for which a record outlives its object. An older one goes only when there are too many.
 const KEPT: Duration = Duration::from_secs(400 * 86_400);
 /// Beyond this many records, a region takes over only the removals of objects that it has.
-const RECORDS_MAX: u64 = 20_000;
+const RECORDS_MAX: u64 = 60_000;
+/// Beyond this many, a region drops the oldest of those that are older than [`KEPT`].
+const OLD_RECORDS_MAX: u64 = 40_000;
 /// The most operations in one transaction.
 const BATCH_MAX: usize = 1_000;
 /// The least time between two rounds, and the most.
@@ -49,7 +58,7 @@ pub struct Removal {
     pub resource: String,
     /// The object's name.
     pub name: String,
-    /// The object's uid. A later object with the same name has another.
+    /// The object's uid, or the hash of a token. A later object with the same name has another.
     pub uid: String,
     /// The time of the removal, in milliseconds since 1970.
     pub removed_ms: u64,
@@ -62,19 +71,35 @@ impl Removal {
         Some(record::put(&key(&self.uid).filter(|_| is_plain)?, self))
     }
 
+    /// The removal of a token, by its hash in hexadecimal.
+    pub fn of_token(name: &str, hash: &str, removed_ms: u64) -> Self {
+        Self { resource: USERS.to_owned(), name: name.to_owned(), uid: hash.to_owned(), removed_ms }
+    }
+
+    /// The operations that store the record, and that of the user's token if this state has the user.
+    pub fn puts(&self, state: &State) -> Vec<Operation> {
+        let hash = self.object(state).and_then(|key| token_hash(state.get(&key)?));
+        let hash = hash.filter(|hash| *hash != self.uid && !Mutant::EndedTokenReturns.lives());
+        let of_token = hash.and_then(|hash| Self::of_token(&self.name, &hash, self.removed_ms).put());
+        self.put().into_iter().chain(of_token).collect()
+    }
+
     /// The local key of the object or of its copy, if that is still there.
     fn object(&self, state: &State) -> Option<Key> {
         let key = Origin::of(state, &root()).key(&self.resource, &self.name)?;
-        (state.get(&key)?.uid()? == self.uid).then_some(key)
+        let object = state.get(&key)?;
+        let is_named = if is_digits(&self.uid) { token_hash(object)? == self.uid } else { object.uid()? == self.uid };
+        is_named.then_some(key)
     }
 
     fn is_recent(&self, now_ms: u64) -> bool {
         Duration::from_millis(now_ms.abs_diff(self.removed_ms)) < KEPT
     }
 
-    /// Whether a region that has `records` records takes this one over.
+    /// Whether a region that has `records` records takes this one over. Old records leave room for recent ones.
     fn is_wanted(&self, state: &State, records: u64, now_ms: u64) -> bool {
-        records < RECORDS_MAX && self.is_recent(now_ms) || self.object(state).is_some()
+        let records_max = if self.is_recent(now_ms) { RECORDS_MAX } else { OLD_RECORDS_MAX };
+        records < records_max || self.object(state).is_some()
     }
 
     /// The operation that deletes the object, at the home of `root`.
@@ -89,7 +114,7 @@ impl Removal {
     pub async fn commit(&self, home: &dyn Home, now_ms: u64) -> Result<(), HomeError> {
         let state = home.read_linearizable().await?;
         if !is_removed(&state, &self.uid) && self.is_wanted(&state, state.count(&records()), now_ms) {
-            submit(home, &state, self.put().into_iter().collect(), now_ms).await?;
+            submit(home, &state, self.puts(&state), now_ms).await?;
         }
         // If this is refused, the reconciler deletes the object.
         submit(home, &state, self.deletion(&state).into_iter().collect(), now_ms).await.map(drop)
@@ -101,9 +126,35 @@ pub fn records() -> Scope {
     scope(RESOURCE, Some(&record::cluster()))
 }
 
-/// Whether this region knows of the removal of the object with this uid.
+/// Whether this region knows of the removal of the object with this uid, or of the token with this hash.
 pub fn is_removed(state: &State, uid: &str) -> bool {
     key(uid).is_some_and(|key| state.get(&key).is_some())
+}
+
+/// Whether this region knows of the removal of a user or an issuer, or of the user's token.
+pub fn has_ended(state: &State, object: &Value) -> bool {
+    is_removed(state, metadata::uid(object)) || is_removed(state, text(&object["spec"]["tokenHash"]))
+}
+
+/// Stores the removals that this region lacks.
+///
+/// # Errors
+/// The group is unavailable.
+pub async fn take_over(home: &dyn Home, removals: Vec<Removal>, now_ms: u64) -> Result<(), HomeError> {
+    let state = home.read_linearizable().await?;
+    for batch in wanted(&state, removals.into_iter(), now_ms).chunks(BATCH_MAX) {
+        submit(home, &state, batch.to_vec(), now_ms).await?;
+    }
+    Ok(())
+}
+
+fn token_hash(user: &Object) -> Option<String> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Spec {
+        token_hash: String,
+    }
+    record::decode::<Spec>(user).map(|spec| spec.token_hash)
 }
 
 fn key(uid: &str) -> Option<Key> {
@@ -127,28 +178,40 @@ async fn submit(home: &dyn Home, state: &State, operations: Vec<Operation>, time
 
 /// The other regions' records that this one lacks.
 fn takeovers(state: &State, now_ms: u64) -> Vec<Operation> {
-    let (copies, held) = (scope(&copy::stored_as(RESOURCE), None), state.count(&records()));
-    let mut taken = BTreeMap::new();
-    for (_, object) in state.list(&copies, None).filter(|(key, _)| !is_removed(state, key.name())) {
-        let wanted = |removal: &Removal| {
-            !is_removed(state, &removal.uid) && removal.is_wanted(state, held + taken.len() as u64, now_ms)
-        };
-        if let Some(removal) = record::decode::<Removal>(object).filter(wanted) {
-            taken.extend(removal.put().map(|put| (removal.uid, put)));
-        }
-    }
-    taken.into_values().collect()
+    let copies = scope(&copy::stored_as(RESOURCE), None);
+    let lacking = state.list(&copies, None).filter(|(key, _)| !is_removed(state, key.name()));
+    wanted(state, lacking.filter_map(|(_, object)| record::decode(object)), now_ms)
 }
 
-/// The deletions of removed objects, and of the records that are old and have no object.
+/// The operations that store those of the removals that this region lacks, and has room for.
+fn wanted(state: &State, removals: impl Iterator<Item = Removal>, now_ms: u64) -> Vec<Operation> {
+    let stored = state.count(&records());
+    let mut taken = BTreeMap::new();
+    for removal in removals {
+        if !is_removed(state, &removal.uid) && removal.is_wanted(state, stored + taken.len() as u64, now_ms) {
+            let puts = removal.puts(state);
+            taken.insert(removal.uid, puts);
+        }
+    }
+    taken.into_values().flatten().collect()
+}
+
+/// The deletions of removed objects, and of the oldest records while there are too many.
 fn deletions(state: &State, now_ms: u64) -> Vec<Operation> {
     let records = records();
-    let all = state.list(&records, None).filter_map(|(key, object)| {
-        let removal: Removal = record::decode(object)?;
-        let is_over = || !removal.is_recent(now_ms) && removal.object(state).is_none();
-        removal.deletion(state).or_else(|| is_over().then(|| Operation::Delete(key.clone())))
-    });
-    all.collect()
+    let (mut objects, mut old) = (BTreeSet::new(), Vec::new());
+    for (key, object) in state.list(&records, None) {
+        let Some(removal) = record::decode::<Removal>(object) else { continue };
+        match removal.object(state) {
+            Some(object) => objects.extend(state.cluster(&root()).map(|_| object)),
+            None if !removal.is_recent(now_ms) => old.push((removal.removed_ms, key.clone())),
+            None => {}
+        }
+    }
+
+    old.sort();
+    old.truncate(usize::try_from(state.count(&records).saturating_sub(OLD_RECORDS_MAX)).unwrap_or(usize::MAX));
+    objects.into_iter().chain(old.into_iter().map(|(_, key)| key)).map(Operation::Delete).collect()
 }
 
 /// Takes over other regions' removals, and completes them. The runner runs it on the group's leader.
@@ -168,7 +231,7 @@ impl RemovalKeeper {
                 return Ok(Wake::after(PAUSE));
             }
         }
-        // The LogicalCluster signals that `root` has arrived here.
+        // The LogicalCluster signals that `root` has arrived here, or was restored with its users.
         let scopes = vec![records(), scope(&copy::stored_as(RESOURCE), None), scope(LOGICAL_CLUSTERS, Some(&root()))];
         let changes = Some(Changes::In(scopes, state.revision()));
         Ok(Wake { pause: PAUSE, timeout: Some(ROUND_EVERY), changes, signal: None })

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use hanse_base::id::{ClusterId, Revision};
+use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_store::history::Compacted;
 use hanse_store::home::Home;
 use hanse_store::key::Key;
+use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::watch_hub::Subscription;
 use tokio::sync::watch;
@@ -34,16 +35,17 @@ struct Following {
     rest: Option<Rest>,
 }
 
-/// Responds to a request. Returns 503 as soon as `closing` becomes true.
+/// Responds to a request of the group `from`. Returns 503 as soon as `closing` becomes true.
 pub async fn respond(
     home: &dyn Home,
+    from: &GroupId,
     crds: &CrdCache,
     index: &SourceIndex,
     question: &[u8],
     mut closing: watch::Receiver<bool>,
 ) -> ForwardedResponse {
     let page = tokio::select! {
-        page = page(home, crds, index, question) => page,
+        page = page(home, from, crds, index, question) => page,
         _ = closing.wait_for(|closing| *closing) => Err(ApiError::Unavailable("the server is shutting down".to_owned())),
     };
     let bytes = page.and_then(|page| serde_json::to_vec(&page).map_err(|error| ApiError::Internal(error.to_string())));
@@ -51,8 +53,21 @@ pub async fn respond(
     ForwardedResponse { status, headers: Vec::new(), body: Body::whole(body) }
 }
 
-async fn page(home: &dyn Home, crds: &CrdCache, index: &SourceIndex, question: &[u8]) -> Result<Page, ApiError> {
-    match serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))? {
+async fn page(
+    home: &dyn Home,
+    from: &GroupId,
+    crds: &CrdCache,
+    index: &SourceIndex,
+    question: &[u8],
+) -> Result<Page, ApiError> {
+    let request = serde_json::from_slice(question).map_err(|error| ApiError::BadRequest(error.to_string()))?;
+    // A new lineage must read the other group's copy before that is replaced. Two new lineages need each other's records.
+    let is_for_records = matches!(&request, PublicationRequest::List { after: Some((resource, ..)), .. } if resource.starts_with(record::PREFIX));
+    if !is_for_records && must_read_copy(home, from).await? {
+        return Err(ApiError::Unavailable(format!("this region has not read the copy that {from} has of it yet")));
+    }
+
+    match request {
         PublicationRequest::Cluster { cluster, known, partial } => {
             of_cluster(crds, &*stay::opened(home, &cluster).await?, &cluster, known, partial)
         }
@@ -79,6 +94,13 @@ async fn page(home: &dyn Home, crds: &CrdCache, index: &SourceIndex, question: &
             Ok(head(home, known, Duration::from_millis(wait_ms).min(WAIT_MAX)).await)
         }
     }
+}
+
+/// Whether a new lineage has yet to compare itself with the group. A replica that says so may merely lag.
+async fn must_read_copy(home: &dyn Home, group: &GroupId) -> Result<bool, ApiError> {
+    let view = home.read_local();
+    let is_settled = view.region().is_some() && !view.must_learn_from(group);
+    Ok(!is_settled && home.read_linearizable().await?.must_learn_from(group))
 }
 
 /// Returns the revision of the last published change. Reads the local replica: if that lags, the caller only learns of

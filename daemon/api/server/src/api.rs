@@ -3,6 +3,7 @@
 
 mod counting;
 pub mod people;
+pub mod revocation;
 mod rounds;
 
 use std::panic::AssertUnwindSafe;
@@ -86,6 +87,8 @@ pub struct Api {
     domain: Option<String>,
     /// Becomes true once, when the server stops. Connections then close too.
     stopping: watch::Sender<bool>,
+    /// True while a new lineage holds its requests: see [`Api::hold`].
+    is_held: watch::Sender<bool>,
     line_limit: LineLimit,
     fairness: Fairness,
     audit: OnceLock<Arc<Audit>>,
@@ -118,13 +121,15 @@ impl Api {
         let shutdown = Check::new("shutdown", move || {
             if *stops.borrow() { Err("the server is shutting down".to_owned()) } else { Ok(()) }
         });
-        let ready = [Check::ping(), shutdown].into_iter().chain(config.checks).collect();
+        let is_held = watch::Sender::new(false);
+        let ready =
+            [Check::ping(), shutdown, revocation::is_compared(&is_held)].into_iter().chain(config.checks).collect();
         let region_keys = Arc::new(RegionKeys::default());
         let (keys, home) = (Arc::clone(&region_keys), Arc::clone(federation.local()));
         let fairness = Fairness::new(config.fairness).within(federation.local().memory().limit);
         let policies =
             Arc::new(RbacCache::new(Arc::clone(&federation), Arc::clone(&clock), config.workspaces.copy_age_max));
-        let people = Arc::new(People::new(Arc::clone(&policies)));
+        let people = Arc::new(People::new(Arc::clone(&policies), config.workspaces.users_outlast_copy));
         let services = Services {
             policies,
             workspaces: config.workspaces,
@@ -159,6 +164,7 @@ impl Api {
             admission: Admission::default(),
             domain: config.domain,
             stopping,
+            is_held,
             line_limit: LineLimit::default(),
             audit: OnceLock::new(),
             fairness,

@@ -10,6 +10,7 @@ use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::types::meta::STATUS;
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object, take_over};
+use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
 use serde_json::Value;
@@ -97,7 +98,7 @@ pub(crate) async fn delete_one(
                 let preconditions =
                     vec![Precondition::ClusterHome(key.cluster()), Precondition::At(key.clone(), revision)];
                 let gone = matches!(operation, Operation::Delete(_));
-                let operations = [operation].into_iter().chain(removal(call, key, uid)).collect();
+                let operations = [operation].into_iter().chain(removal(call, &state, key, uid)).collect();
                 let txn = Txn { time_ms: call.now_ms(), preconditions, operations };
                 match call.home.submit(txn).await? {
                     Outcome::Done { first, .. } => {
@@ -129,12 +130,12 @@ pub(crate) async fn delete_one(
     }
 }
 
-/// The record that ends a user or an issuer in every region, and that a restore does not undo.
-fn removal(call: &Call<'_>, key: &Key, uid: impl Fn() -> String) -> Option<Operation> {
+/// The records that end a user or an issuer in every region, and that a restore does not undo.
+fn removal(call: &Call<'_>, state: &State, key: &Key, uid: impl Fn() -> String) -> Vec<Operation> {
     if !write_rules::is_of_people(call.kind) {
-        return None;
+        return Vec::new();
     }
-    Removal { resource: call.storage(), name: key.name().to_owned(), uid: uid(), removed_ms: call.now_ms() }.put()
+    Removal { resource: call.storage(), name: key.name().to_owned(), uid: uid(), removed_ms: call.now_ms() }.puts(state)
 }
 
 /// Runs the logical cluster's policies and webhooks on the deletion. Returns their warnings.

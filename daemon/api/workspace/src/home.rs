@@ -23,7 +23,7 @@ use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_context::Context;
 use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::forwarded_response;
-use hanse_api_http::federation::locate::{home_name, root, unburied};
+use hanse_api_http::federation::locate::{home_id, root, unburied};
 use hanse_api_http::request::Verb;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -54,7 +54,7 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
         return Err(create.refused(&call.user.name, NO_ENTRY));
     }
     let mut state = call.home.read_linearizable().await?;
-    let id = unburied(&state, &home_name(&call.user.name));
+    let id = home_id(&state, &call.user.name);
     if state.home_of(&id).is_none() {
         match state.home_of(&root()).filter(|group| *group != call.home.group() && !sender.forwarded) {
             Some(of_root) => {

@@ -33,7 +33,7 @@ pub async fn parent_known(home: &Arc<dyn Home>, id: &ClusterId) -> bool {
 
 /// Waits until this replica holds the rows that the other regions have acknowledged. Skips a region that does not
 /// respond in time, or whose version lacks this request.
-pub(super) async fn caught_up(federation: &dyn Federation) {
+pub async fn caught_up(federation: &dyn Federation) {
     let follow = async |group: GroupId| {
         let positions = tokio::time::timeout(MERGE_TIMEOUT, cursor_of(federation, &group)).await.ok()??;
         let holds = |state: &State| {

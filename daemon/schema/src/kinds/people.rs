@@ -1,6 +1,6 @@
 //! The kinds of the federation's users and OIDC issuers.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::kcp::plain_kind;
 use super::{NO_RULES, column, date, name};
@@ -36,7 +36,7 @@ pub(super) fn all() -> [Kind; 2] {
                 column("Expires", "When the token ends.", Cell::OptionalText(&["spec", "expires"])),
                 date(),
             ],
-            rules: &Rules { validate: user, validate_update: user_update, ..NO_RULES },
+            rules: &Rules { update: keep_token, validate: user, validate_update: user_update, ..NO_RULES },
             ..plain_kind(GROUP, &FEDERATION_USER)
         },
     ]
@@ -48,7 +48,8 @@ fn user(object: &Value, causes: &mut Vec<Cause>) {
         causes.push(Cause::invalid("metadata.name", name, NAME_RULE));
     }
     // The value may be a token, so the error does not repeat it.
-    if !is_digits(text(&object["spec"]["tokenHash"])) {
+    let hash = text(&object["spec"]["tokenHash"]);
+    if !hash.is_empty() && !is_digits(hash) {
         causes.push(Cause::required("spec.tokenHash", "the SHA-256 of the token, as 64 hex digits in lower case"));
     }
     if groups.len() > GROUPS_MAX {
@@ -66,9 +67,20 @@ fn user(object: &Value, causes: &mut Vec<Cause>) {
     }
 }
 
+/// A manifest needs no credential, so an update without a hash keeps the stored one.
+fn keep_token(object: &mut Value, old: &Value, _: Subresource) {
+    if text(&object["spec"]["tokenHash"]).is_empty() && old["spec"]["tokenHash"].is_string() {
+        let mut spec = Map::from_iter([("tokenHash".to_owned(), old["spec"]["tokenHash"].clone())]);
+        let others = object["spec"].as_object().into_iter().flatten().filter(|(field, _)| *field != "tokenHash");
+        spec.extend(others.map(|(field, value)| (field.clone(), value.clone())));
+        object["spec"] = spec.into();
+    }
+}
+
 /// A removal names the uid, so a token must keep its uid for life. Otherwise a restore would revive a replaced token.
 fn user_update(object: &Value, old: &Value, _: Subresource, causes: &mut Vec<Cause>) {
-    if object["spec"]["tokenHash"] != old["spec"]["tokenHash"] {
-        causes.push(Cause::forbidden("spec.tokenHash", "field is immutable: remove the user, and add the name again"));
+    if text(&object["spec"]["tokenHash"]) != text(&old["spec"]["tokenHash"]) {
+        let why = "field is immutable: leave it out of the manifest; `hanse user rotate` replaces the token";
+        causes.push(Cause::forbidden("spec.tokenHash", why));
     }
 }

@@ -32,9 +32,9 @@ static USER_SPEC: TypeDescriptor = TypeDescriptor {
             "tokenHash",
             FieldKind::String,
             Presence::Optional,
-            "SHA-256 of the token, in hex. The token is hanse_NAME_SECRET, with 64 random hex digits as the secret",
-        )
-        .required(),
+            "SHA-256 of the token, in hex. The token is hanse_NAME_SECRET, with 64 random hex digits as the secret. \
+             Leave it out in a manifest: `hanse user rotate` sets it, and an update keeps it",
+        ),
         field("groups", FieldKind::List(List::of(&FieldKind::String)), Presence::Optional, "the user's groups"),
         field("expires", FieldKind::Time, Presence::Optional, "when the token ends; never by default"),
     ],

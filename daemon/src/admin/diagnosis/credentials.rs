@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity};
 
-const DIFFERS: &str = "give every daemon of every region the same tokens, authentication_config and token_webhook; or use \
-                       `hanse user add` and `hanse issuer add`, which need no files";
+const DIFFERS: &str = "give every daemon of every region the same tokens, authentication_config, token_webhook and \
+                       users_outlast_copy; or use `hanse user add` and `hanse issuer add`, which need no files";
 const UNREACHED: &str =
     "look at the issuer, and at its URL and authority; a daemon uses the keys that it has until it restarts";
 /// The most names in one list of a finding.

@@ -49,10 +49,7 @@ impl Overview {
         // A daemon that its peers refuse cannot see them, so its findings about their regions would be wrong.
         let (findings, notes) = match &warning {
             Some(_) => (vec![outsider(&asked)], Vec::new()),
-            None => {
-                let has_people = self.api().is_ok_and(|api| api.has_people());
-                (findings(&regions, now_ms), notes(&regions, has_people.then_some(self.config.workspaces.copy_age_max)))
-            }
+            None => (findings(&regions, now_ms), notes(&regions, self.users_last())),
         };
         regions.iter_mut().flat_map(|region| &mut region.daemons).for_each(|daemon| daemon.credentials = None);
         FederationStatus { federation, now_ms, asked, warning, regions, findings, notes }

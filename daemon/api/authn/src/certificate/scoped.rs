@@ -10,6 +10,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hanse_base::id::ClusterId;
+use hanse_schema::people::BACKDATE_S;
 use rustls::server::ParsedCertificate;
 use sha2::{Digest, Sha256};
 use time::OffsetDateTime;
@@ -75,6 +76,19 @@ pub fn requested_key(request: &[u8], name: &str) -> Option<String> {
 /// The hash of the key of a chain's leaf.
 pub fn certified_key(chain: &[Vec<u8>]) -> Option<String> {
     Some(format!("{:x}", Sha256::digest(X509Certificate::from_der(chain.first()?).ok()?.1.public_key().raw)))
+}
+
+/// The time at which a certificate was issued that is valid from this second on.
+pub(crate) const fn issued_ms(valid_from_s: u64) -> u64 {
+    valid_from_s.saturating_add(BACKDATE_S).saturating_mul(1_000)
+}
+
+/// The user of a PEM certificate from [`issue`], and the time of its issue. `None` if it has expired.
+pub fn holder(pem: &[u8], now_ms: u64) -> Option<(String, u64)> {
+    let (_, pem) = parse_x509_pem(pem).ok()?;
+    let name = user_of(pem.parse_x509().ok()?.subject())?.name;
+    let valid_s = validity(&[pem.contents]);
+    (now_ms / 1_000 < valid_s.end).then_some((name, issued_ms(valid_s.start)))
 }
 
 /// Verifies a certificate from [`issue`], and returns its user scoped to its logical cluster.

@@ -10,6 +10,8 @@ use crate::status::ApiError;
 
 /// The most parts of a user's name in a path. Each costs a hash.
 const NAME_PARTS_MAX: usize = 4;
+/// The label of a home's Workspace after `hanse revoke --all`. The next user of that name gets another home.
+pub const CLOSED_LABEL: &str = "hanse.dev/closed";
 
 /// A logical cluster and its home group.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +51,7 @@ pub fn look(state: &State, text: &ClusterText) -> Option<ClusterLocation> {
 fn in_home(state: &State, text: &str) -> Option<ClusterId> {
     let ends = text.match_indices(':').map(|(at, _)| at).chain([text.len()]).take(NAME_PARTS_MAX);
     let splits = ends.map(|end| text.split_at(end)).filter(|(_, below)| below.split(':').skip(1).all(is_segment));
-    let mut homes = splits.map(|(user, below)| (unburied(state, &home_name(user)), below));
+    let mut homes = splits.map(|(user, below)| (home_id(state, user), below));
     let (home, below) = homes.find(|(home, _)| state.home_of(home).is_some())?;
     state.resolve(&format!("{home}{below}"))
 }
@@ -71,15 +73,31 @@ pub fn home_name(user: &str) -> String {
     std::iter::repeat_n('0', number.leading_zeros() as usize / 8).chain(digits.into_iter().rev()).collect()
 }
 
+/// The id of a user's present home, or of the next one: the first that is neither deleted nor closed.
+pub fn home_id(state: &State, user: &str) -> ClusterId {
+    let is_closed = |id: &ClusterId| {
+        let workspace = state.workspace_key(id).and_then(|key| state.get(key));
+        workspace.is_some_and(|workspace| workspace.label(CLOSED_LABEL).is_some())
+    };
+    first_id(&home_name(user), |id| !is_buried(state, id) && !is_closed(id))
+}
+
 /// The first of `name`, `name-2`, `name-3` … that is not the id of a deleted workspace. Only a restore uses such an id again.
 ///
 /// # Panics
 /// `name` is not a valid id, or the suffix makes it too long. Callers pass a short segment.
 pub fn unburied(state: &State, name: &str) -> ClusterId {
+    first_id(name, |id| !is_buried(state, id))
+}
+
+fn is_buried(state: &State, id: &ClusterId) -> bool {
+    state.tree().get(id).is_some_and(|node| node.row.deleted)
+}
+
+fn first_id(name: &str, fits: impl Fn(&ClusterId) -> bool) -> ClusterId {
     let names = [name.to_owned()].into_iter().chain((2_u64..).map(|round| format!("{name}-{round}")));
     let mut ids = names.map_while(|name| ClusterId::new(&name).ok());
-    ids.find(|id| state.tree().get(id).is_none_or(|node| !node.row.deleted))
-        .expect("the name is a short segment, and the tree is finite")
+    ids.find(fits).expect("the name is a short segment, and the tree is finite")
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::api::Api;
 pub use crate::route::people::commands::Entry;
-use crate::route::people::commands::{add, list, remove};
+use crate::route::people::commands::{add, list, remove, restore, rotate};
 use hanse_api_publication::{copy, excerpt};
 
 /// The interval for looking for keys that are due, while there are issuers.
@@ -36,6 +36,22 @@ pub enum Command {
     Add(Value),
     /// Removes the object of this name.
     Remove(String),
+    /// Replaces a user's token.
+    Rotate {
+        /// The user.
+        name: String,
+        /// The SHA-256 of the new token.
+        token_hash: String,
+        /// When it ends. By default the user's expiry stays.
+        expires: Option<String>,
+    },
+    /// Takes back the users and issuers that `root` has lost and other regions have.
+    Restore {
+        /// Which of them; all if it is empty.
+        names: Vec<String>,
+        /// Only lists them.
+        is_dry_run: bool,
+    },
 }
 
 impl Api {
@@ -47,7 +63,11 @@ impl Api {
         match command {
             Command::List => Ok(list(&self.services, entry).await),
             Command::Add(object) => Box::pin(add(&self.services, &self.admission, entry, object)).await,
-            Command::Remove(name) => remove(&self.services, entry, &name).await,
+            Command::Remove(name) => Box::pin(remove(&self.services, entry, &name)).await,
+            Command::Rotate { name, token_hash, expires } => {
+                Box::pin(rotate(&self.services, &name, &token_hash, expires.as_deref())).await
+            }
+            Command::Restore { names, is_dry_run } => Box::pin(restore(&self.services, &names, is_dry_run)).await,
         }
     }
 

@@ -26,7 +26,7 @@ use hanse_api_http::federation::envelope::received_headers;
 use hanse_api_http::federation::locate::root;
 use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, moving};
 use hanse_api_http::limits::{ATTEMPTS_MAX, HEADERS_MAX};
-use hanse_api_http::request::{Request, Target};
+use hanse_api_http::request::{Request, RequestKind, Target};
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_http::status::ApiError;
 
@@ -144,6 +144,9 @@ impl Api {
         if let Ok(request) = &request {
             info.labels = ApiserverLabels::of(request, headers);
             let from = if let Sender::Daemon { from, .. } = received.sender { Some(from) } else { None };
+            if !matches!(request.kind, RequestKind::Health(..)) {
+                self.await_comparison(from).await?;
+            }
             info.passage.enter(home, (method, request), from).await?;
         }
         let (holder, credentials) = match received.sender {

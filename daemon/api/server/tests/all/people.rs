@@ -25,14 +25,14 @@ use crate::serve::certificate_of;
 use crate::tenants::{GLOBEX, WORKSPACES, follower, named, publish};
 use crate::workspace_issuers::issuer;
 
-const PATH: &str = "/apis/authentication.hanse.dev/v1alpha1/federationusers";
+pub(crate) const PATH: &str = "/apis/authentication.hanse.dev/v1alpha1/federationusers";
 const ISSUERS: &str = "/apis/authentication.hanse.dev/v1alpha1/federationissuers";
-const DAY_MS: u64 = 86_400_000;
+pub(crate) const DAY_MS: u64 = 86_400_000;
 /// Every region responds by itself, to every user.
-const OPEN: &str = "//access/regions";
+pub(crate) const OPEN: &str = "//access/regions";
 
 /// `eu` holds `root`. `globex` is in `us`, and admits the group `dev`.
-async fn world() -> Vec<Region> {
+pub(crate) async fn world() -> Vec<Region> {
     let all = regions(&["eu", "us", "ap"]);
     for region in &all {
         commit(region, Operation::RaiseFormat { to: format::NEWEST, roster: 0 });
@@ -44,29 +44,29 @@ async fn world() -> Vec<Region> {
     all
 }
 
-fn commit(region: &Region, operation: Operation) {
+pub(crate) fn commit(region: &Region, operation: Operation) {
     let outcome = apply(&region.home, vec![operation]);
     assert!(matches!(outcome, Outcome::Done { .. }), "{outcome:?}");
 }
 
 /// A user in the group `dev`, and the token.
-fn user(name: &str, secret: u8) -> (Value, String) {
+pub(crate) fn user(name: &str, secret: u8) -> (Value, String) {
     let token = token(name, &[secret; 32]);
     let spec = json!({"tokenHash": digits(&Sha256::digest(&token)), "groups": ["dev"]});
     (json!({"metadata": {"name": name}, "spec": spec}), token)
 }
 
-async fn add(region: &Region, name: &str, secret: u8) -> String {
+pub(crate) async fn add(region: &Region, name: &str, secret: u8) -> String {
     let (object, token) = user(name, secret);
     region.post(PATH, &object).await.expect(201);
     token
 }
 
-async fn remove(region: &Region, entry: Entry, name: &str) -> Value {
+pub(crate) async fn remove(region: &Region, entry: Entry, name: &str) -> Value {
     region.api.people(entry, Command::Remove(name.to_owned())).await.unwrap()
 }
 
-async fn keep(region: &Region) {
+pub(crate) async fn keep(region: &Region) {
     RemovalKeeper { home: region.home.clone(), clock: region.clock.clone() }.reconcile().await.map(drop).unwrap();
 }
 
@@ -146,10 +146,8 @@ async fn a_removal_travels_through_any_region_and_outlives_a_restore_of_the_home
     let next = add(eu, "carol", 2).await;
     ap.get_by(&next, OPEN).await.expect(200);
     eu.clock.0.fetch_add(401 * DAY_MS, Relaxed);
-    for _ in 0..2 {
-        keep(eu).await;
-        assert_eq!(eu.home.read_local().count(&removal::records()), 0, "an old record goes, and does not return");
-    }
+    keep(eu).await;
+    assert_eq!(eu.home.read_local().count(&removal::records()), 2, "old records stay while there is room");
 }
 
 #[tokio::test]
@@ -205,7 +203,7 @@ async fn no_policy_of_root_changes_a_user_or_prevents_a_removal() {
     all[0].post(MAPS, &named("a")).await.expect(500);
     add(&all[0], "carol", 1).await;
     all[0].delete(PATH).await.expect(200);
-    assert_eq!(all[0].home.read_local().count(&removal::records()), 1);
+    assert_eq!(all[0].home.read_local().count(&removal::records()), 2);
 }
 
 #[tokio::test]
@@ -323,8 +321,9 @@ impl Refusals {
         let posing = [("impersonate-user", "x"), ("impersonate-group", "system:kcp:admin")];
         let status = all[0].by_with("bob", &format!("POST {PATH}"), &posing, &object).await.status;
         self.note(who, "creates a user, impersonating an administrator", (status, 403));
-        let reads = "version status tree explain members backup people".split(' ').map(|name| ("GET", name));
-        let changes = "promote demote remove transfer send-parcel drop-parcel restore release add-person remove-person";
+        let reads = "version status tree explain members backup people review".split(' ').map(|name| ("GET", name));
+        let changes = "promote demote remove transfer send-parcel drop-parcel restore release add-person remove-person \
+                       rotate-user restore-people revoke-all confirm-review";
         for (method, name) in reads.chain(changes.split(' ').map(|name| ("POST", name))) {
             let status = all[0].by("bob", &format!("{method} //admin/{name}"), &Value::Null).await.status;
             self.note(who, &format!("{method} /admin/{name}"), (status, 403));

@@ -14,7 +14,7 @@ use hanse_api_context::Context;
 use hanse_api_context::refusal_warnings::RefusalWarnings;
 use hanse_api_context::services::Services;
 use hanse_api_http::body::Response;
-use hanse_api_http::federation::locate::{home_name, unburied};
+use hanse_api_http::federation::locate::home_id;
 use hanse_api_http::federation::{Purpose, RegionView};
 use hanse_api_http::query::WriteOptions;
 use hanse_api_http::request::{Request, RequestKind, Verb};
@@ -58,7 +58,7 @@ pub async fn authorize(services: &Services, id: &ClusterId, request: &Request, u
     }
     // Any tenant can make a service account, or a scoped user, of any name.
     let who = Identity::of(user, ROOT);
-    let is_own_home = !who.is_account && who.is_in_scope && unburied(&state, &home_name(&user.name)) == *id;
+    let is_own_home = !who.is_account && who.is_in_scope && home_id(&state, &user.name) == *id;
     if user.is_administrator() || is_own_home {
         return Ok(());
     }

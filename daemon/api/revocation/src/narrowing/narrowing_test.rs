@@ -1,0 +1,114 @@
+use hanse_base::id::ClusterId;
+use hanse_store::key::Key;
+use hanse_store::published::{AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ISSUERS, USERS};
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{Change, KINDS, LOGICAL_CLUSTERS, REQUIRED_GROUPS, SECRETS, narrow, token_digest};
+
+fn change(resource: &str, name: &str, older: Option<&Value>, newer: Option<&Value>) -> Option<Change> {
+    let key = Key::new(resource, &ClusterId::new("w").unwrap(), "", name).unwrap();
+    narrow(&key, older, newer).map(|narrowing| narrowing.change)
+}
+
+fn replaced(resource: &str, older: &Value, newer: &Value) -> Value {
+    match change(resource, "x", Some(older), Some(newer)) {
+        Some(Change::Replace(object)) => object,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_binding_of_another_role_under_the_same_name_keeps_no_subject() {
+    let binding = |role: &str| json!({"roleRef": {"name": role}, "subjects": [{"kind": "User", "name": "ann"}]});
+    let (older, newer) = (binding("admin"), binding("view"));
+    assert_eq!(change(CLUSTER_ROLE_BINDINGS, "x", Some(&older), Some(&newer)), Some(Change::Delete));
+    assert_eq!(change(CLUSTER_ROLE_BINDINGS, "x", None, Some(&newer)), None);
+}
+
+#[test]
+fn a_stored_role_narrows_the_default_of_its_name_and_never_widens_it() {
+    let stored = json!({"rules": [{"verbs": ["get"], "apiGroups": [""], "resources": ["secrets", "configmaps"]}]});
+    let Some(Change::Replace(view)) = change(CLUSTER_ROLES, "view", None, Some(&stored)) else {
+        panic!("it is narrowed")
+    };
+    assert_eq!(view["rules"], json!([{"verbs": ["get"], "apiGroups": [""], "resources": ["configmaps"]}]));
+    assert!(view["aggregationRule"].is_null());
+}
+
+#[test]
+fn required_groups_of_both_versions_hold() {
+    let requiring = |groups: &str| json!({"metadata": {"annotations": {REQUIRED_GROUPS: groups}}});
+    assert_eq!(replaced(LOGICAL_CLUSTERS, &requiring("a;b"), &requiring("c")), requiring("a,c;b,c"));
+    assert_eq!(change(LOGICAL_CLUSTERS, "x", Some(&requiring("a,b")), Some(&requiring("b;c"))), None);
+}
+
+#[test]
+fn a_user_keeps_the_earlier_expiry_and_an_issuer_the_rules_of_both() {
+    let user = |expires: &str| json!({"spec": {"expires": expires}});
+    let (early, late) = (user("2026-01-01T00:00:00Z"), user("2027-01-01T00:00:00Z"));
+    assert_eq!(replaced(USERS, &late, &early), early);
+    assert_eq!(change(USERS, "x", Some(&early), Some(&late)), None);
+
+    let issuer = |rules: Value| json!({"spec": {"claimValidationRules": rules}});
+    assert_eq!(replaced(ISSUERS, &issuer(json!(["a"])), &issuer(json!(["b"]))), issuer(json!(["a", "b"])));
+}
+
+#[test]
+fn a_replaced_key_a_used_invitation_and_an_overwritten_token_end() {
+    let agent =
+        |key: &str, used: &str| json!({"spec": {"tokenHash": "t"}, "status": {"keyHash": key, "tokenHash": used}});
+    assert_eq!(replaced(AGENTS, &agent("old", "t"), &agent("new", "t")), agent("", "t"));
+    assert_eq!(replaced(AGENTS, &agent("", ""), &agent("new", "t")), agent("", "t"));
+    assert_eq!(change(AGENTS, "x", Some(&agent("old", "t")), Some(&agent("old", "t"))), None);
+
+    let secret = |token: &str| json!({"type": "kubernetes.io/service-account-token", "data": {"token": token}});
+    let newer = |token: &str| json!({"tokenDigest": token_digest(&secret(token))});
+    assert_eq!(change(SECRETS, "x", Some(&secret("a")), Some(&newer("b"))), Some(Change::Delete));
+    assert_eq!(change(SECRETS, "x", Some(&secret("a")), Some(&newer("a"))), None);
+}
+
+/// JSON of any shape, with the field names that the comparisons read.
+fn junk() -> impl Strategy<Value = Value> {
+    const FIELDS: [&str; 16] = [
+        "metadata",
+        "annotations",
+        "labels",
+        "spec",
+        "status",
+        "rules",
+        "verbs",
+        "subjects",
+        "roleRef",
+        "permissionClaims",
+        "state",
+        "groups",
+        "expires",
+        "tokenHash",
+        "phase",
+        REQUIRED_GROUPS,
+    ];
+    let leaf = prop_oneof![
+        Just(Value::Null),
+        Just(json!(1)),
+        prop::sample::select(&["*", "Accepted", "Inactive", "a;b"][..]).prop_map(Value::from)
+    ];
+    leaf.prop_recursive(4, 64, 8, |inner| {
+        let fields = prop::collection::vec((prop::sample::select(&FIELDS[..]), inner.clone()), 0..8);
+        prop_oneof![prop::collection::vec(inner, 0..3).prop_map(Value::from), fields.prop_map(Value::from_iter)]
+    })
+}
+
+proptest! {
+    #[test]
+    fn nothing_that_another_region_sends_causes_a_panic(newer in junk()) {
+        let older = json!({
+            "metadata": {"labels": {}}, "roleRef": {"name": "admin"}, "subjects": [{"kind": "User", "name": "ann"}],
+            "rules": [{"verbs": ["*"], "apiGroups": ["*"], "resources": ["*"]}], "status": {"keyHash": "k"},
+            "spec": {"groups": ["dev"], "permissionClaims": [{"state": "Accepted", "verbs": ["*"]}]},
+        });
+        for (resource, _) in KINDS {
+            change(resource, "view", Some(&older), Some(&newer));
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! A region that continues from an older state takes away again what the other regions know to be taken away.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use hanse_api_revocation::review::{Item, Review};
+use hanse_api_server::api::people::{Command, Entry};
+use hanse_base::id::{DaemonId, Revision};
+use hanse_runner::reconciler::Reconciler;
+use hanse_store::format;
+use hanse_store::home::Home;
+use hanse_store::restored::Learned;
+use hanse_store::roster::{Member, MemberRole};
+use hanse_store::state::State;
+use hanse_store::txn::Operation;
+use serde_json::{Value, json};
+
+use crate::exports::{BINDINGS, binding_of, claim, decided, offered};
+use crate::fixture::{MAPS, Region};
+use crate::people::{OPEN, PATH, add, commit, remove, world};
+use crate::tenants::{ACCESS, GLOBEX, RBAC, WORKSPACES, binding, follower, named, publish, role};
+
+const ROOT: &str = "/clusters/root";
+const SECRETS: &str = "/api/v1/namespaces/default/secrets";
+
+/// Writes the journals, and brings all publications to all regions.
+pub(crate) async fn spread(all: &[Region]) {
+    for region in all {
+        region.api.journal_keeper().reconcile().await.map(drop).unwrap();
+    }
+    publish(all).await;
+}
+
+pub(crate) fn backup(region: &Region) -> State {
+    State::clone(&region.home.read_local())
+}
+
+/// Begins a new lineage from a backup, a minute later.
+pub(crate) fn restore(region: &Region, backup: &State) {
+    let (peers, api) = ("127.0.0.1:1".parse().unwrap(), "https://new.example".to_owned());
+    let member =
+        Member { daemon: DaemonId(9), name: "new".to_owned(), role: MemberRole::Voter, drained: false, peers, api };
+    let mut state = backup.clone();
+    state.revive(region.clock.0.fetch_add(60_000, Relaxed) + 60_000, Revision(0), member);
+    region.home.load(&state);
+    region.clock.0.fetch_add(2_000, Relaxed);
+}
+
+pub(crate) async fn compare(region: &Region, witness: &Region) {
+    region.api.compare_with(witness.home.group()).await.unwrap();
+    let group = witness.home.group().clone();
+    commit(region, Operation::Learn(Learned { group, rows: Vec::new(), seen: Vec::new(), whole: true }));
+}
+
+async fn compare_with_all(all: &[Region], restored: usize) {
+    for witness in all.iter().filter(|witness| witness.home.group() != all[restored].home.group()) {
+        compare(&all[restored], witness).await;
+    }
+}
+
+fn texts(items: &[Item]) -> Vec<&str> {
+    items.iter().map(|item| item.text.as_str()).collect()
+}
+
+async fn review(region: &Region) -> Review {
+    region.api.review(false).await.unwrap()
+}
+
+async fn status(region: &Region, token: &str, path: &str) -> u16 {
+    region.get_by(token, &format!("{GLOBEX}{path}")).await.status
+}
+
+fn subjects(names: &[&str]) -> Value {
+    json!({"subjects": Vec::from_iter(names.iter().map(|name| json!({"kind": "User", "name": name})))})
+}
+
+#[tokio::test]
+async fn revoked_grants_stay_revoked_and_no_copy_gives_one() {
+    let all = world().await;
+    let (us, bindings) = (&all[1], format!("{GLOBEX}{RBAC}/clusterrolebindings"));
+    us.grant(GLOBEX, "alice", "cluster-admin").await;
+    us.grant(GLOBEX, "bob", "cluster-admin").await;
+    let saved = backup(us);
+    us.delete(&format!("{bindings}/cluster-admin-alice")).await.expect(200);
+    us.merge(&format!("{bindings}/cluster-admin-bob"), &subjects(&["bob", "alice"])).await.expect(200);
+    spread(&all).await;
+
+    // A second restore of the same backup finds the revocation again, and gets nothing from the copy either.
+    for _ in 0..2 {
+        restore(us, &saved);
+        assert!(follower(&all[0], us).step(Duration::ZERO).await.is_err(), "the copy must stay until it is read");
+        compare_with_all(&all, 1).await;
+        assert_eq!([status(us, "alice", MAPS).await, status(us, "bob", MAPS).await], [403, 200]);
+        let found = review(us).await;
+        let expected = "ClusterRoleBinding cluster-admin-alice no longer gave the role cluster-admin to alice";
+        assert_eq!((texts(&found.repeated), texts(&found.undecided)), (vec![expected], vec![]));
+        spread(&all).await;
+    }
+    assert_eq!(us.api.review(true).await.unwrap().repeated[0].workspace.as_deref(), Some("root:globex"));
+    assert!(review(us).await.is_empty());
+}
+
+#[tokio::test]
+async fn revocations_in_objects_that_no_region_copies_hold_by_the_journal() {
+    let all = world().await;
+    let (us, in_default) = (&all[1], format!("{GLOBEX}{RBAC}/namespaces/default"));
+    for user in ["alice", "bob"] {
+        us.grant(GLOBEX, user, ACCESS).await;
+    }
+    us.post(&format!("{in_default}/rolebindings"), &binding("alice", "edit")).await.expect(201);
+    us.grant_role(GLOBEX, "bob", &role("reader", "*", "", "secrets configmaps")).await;
+    let token = us.account_token(GLOBEX).await;
+    let saved = backup(us);
+
+    us.delete(&format!("{in_default}/rolebindings/edit-alice")).await.expect(200);
+    us.merge(&format!("{GLOBEX}{RBAC}/clusterroles/reader"), &role("reader", "list", "", "configmaps pods"))
+        .await
+        .expect(200);
+    us.delete(&format!("{GLOBEX}/api/v1/namespaces/default/serviceaccounts/default")).await.expect(200);
+    spread(&all).await;
+    restore(us, &saved);
+    assert_eq!([status(us, "alice", MAPS).await, status(us, &token, "/api").await], [200, 200]);
+
+    compare_with_all(&all, 1).await;
+    assert_eq!([status(us, "alice", MAPS).await, status(us, &token, "/api").await], [403, 401]);
+    assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
+    let rules = us.get(&format!("{GLOBEX}{RBAC}/clusterroles/reader")).await.expect(200)["rules"].take();
+    assert_eq!(rules, json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["configmaps"]}]));
+}
+
+#[tokio::test]
+async fn a_rejected_claim_stays_rejected() {
+    let all = offered(&json!([claim("secrets", "get list"), claim("configmaps", "get list")])).await;
+    for region in &all {
+        commit(region, Operation::RaiseFormat { to: format::NEWEST, roster: 0 });
+    }
+    let (us, path) = (&all[1], format!("{GLOBEX}{BINDINGS}/boats"));
+    let mut bound = binding_of("boats");
+    bound["spec"]["permissionClaims"] =
+        json!([decided("secrets", "get list", "Accepted"), decided("configmaps", "get list", "Accepted")]);
+    us.post(&format!("{GLOBEX}{BINDINGS}"), &bound).await.expect(201);
+    let saved = backup(us);
+    let claims = json!([decided("secrets", "get list", "Rejected"), decided("configmaps", "get", "Accepted")]);
+    us.merge(&path, &json!({"spec": {"permissionClaims": claims}})).await.expect(200);
+    spread(&all).await;
+
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    us.reconcile().await;
+    let applied = us.get(&path).await.expect(200)["status"]["appliedPermissionClaims"].take();
+    assert_eq!((applied.as_array().unwrap().len(), &applied[0]["verbs"]), (1, &json!(["get"])), "{applied}");
+}
+
+#[tokio::test]
+async fn an_inactive_workspace_required_groups_and_a_narrowed_default_stay() {
+    let all = world().await;
+    let (eu, us) = (&all[0], &all[1]);
+    let saved = [backup(eu), backup(us)];
+    us.annotate(GLOBEX, "authorization.kcp.io/required-groups", Some("staff")).await;
+    us.annotate(GLOBEX, "core.kcp.io/inactive", Some("true")).await;
+    let mut narrowed = binding("bob", "system:kcp:tenancy:reader");
+    narrowed["metadata"]["name"] = "system:kcp:authenticated:tenancy:reader".into();
+    eu.post(&format!("{RBAC}/clusterrolebindings"), &narrowed).await.expect(201);
+    spread(&all).await;
+
+    restore(eu, &saved[0]);
+    restore(us, &saved[1]);
+    eu.get_by("alice", &format!("{ROOT}{WORKSPACES}")).await.expect(200);
+    compare_with_all(&all, 0).await;
+    compare_with_all(&all, 1).await;
+    eu.get_by("alice", &format!("{ROOT}{WORKSPACES}")).await.expect(403);
+    assert!(us.get(&format!("{GLOBEX}{MAPS}")).await.failure(403).contains("inactive"));
+    let description = us.annotate(GLOBEX, "core.kcp.io/inactive", None).await;
+    assert_eq!(description["metadata"]["annotations"]["authorization.kcp.io/required-groups"], "staff");
+}
+
+#[tokio::test]
+async fn an_older_copy_takes_nothing_and_a_late_one_undoes_no_later_grant() {
+    let all = world().await;
+    let ([eu, us, ap], bindings) = ([&all[0], &all[1], &all[2]], format!("{GLOBEX}{RBAC}/clusterrolebindings"));
+    spread(&all).await;
+    us.grant(GLOBEX, "alice", "cluster-admin").await;
+    us.grant(GLOBEX, "bob", "cluster-admin").await;
+    let saved = backup(us);
+    for user in ["alice", "bob"] {
+        us.delete(&format!("{bindings}/cluster-admin-{user}")).await.expect(200);
+    }
+    follower(ap, us).step(Duration::ZERO).await.unwrap();
+
+    restore(us, &saved);
+    compare(us, eu).await;
+    assert_eq!([status(us, "alice", MAPS).await, status(us, "bob", MAPS).await], [200, 200]);
+    assert_eq!(review(us).await.waiting, [ap.home.group().clone()]);
+    assert!(ap.get_by("alice", &format!("{GLOBEX}{MAPS}")).await.failure(503).contains("first compares itself"));
+
+    us.merge(&format!("{bindings}/cluster-admin-bob"), &subjects(&["bob", "carol"])).await.expect(200);
+    compare(us, ap).await;
+    assert_eq!([status(us, "alice", MAPS).await, status(us, "bob", MAPS).await], [403, 200]);
+    assert!(texts(&review(us).await.undecided)[0].starts_with("ClusterRoleBinding cluster-admin-bob"));
+}
+
+#[tokio::test]
+async fn a_copy_of_a_lineage_that_never_had_a_grant_decides_nothing_about_it() {
+    let all = world().await;
+    let us = &all[1];
+    let older = backup(us);
+    us.grant(GLOBEX, "alice", "cluster-admin").await;
+    let newer = backup(us);
+    for saved in [older, newer] {
+        spread(&all).await;
+        restore(us, &saved);
+        compare_with_all(&all, 1).await;
+    }
+    assert_eq!(status(us, "alice", MAPS).await, 200);
+    assert!(texts(&review(us).await.undecided)[0].starts_with("ClusterRoleBinding cluster-admin-alice"));
+}
+
+#[tokio::test]
+async fn users_stay_demoted_and_removed_and_lost_ones_return_only_by_command() {
+    let all = world().await;
+    let eu = &all[0];
+    let (demoted, removed) = (add(eu, "dana", 1).await, add(eu, "rita", 2).await);
+    let saved = backup(eu);
+    eu.merge(&format!("{PATH}/dana"), &json!({"spec": {"groups": ["guests"]}})).await.expect(200);
+    remove(eu, Entry::User, "rita").await;
+    let (lost, gone) = (add(eu, "lena", 3).await, add(eu, "gina", 4).await);
+    spread(&all).await;
+    eu.link.cut.store(true, Relaxed);
+    remove(&all[1], Entry::User, "gina").await;
+    eu.link.cut.store(false, Relaxed);
+
+    restore(eu, &saved);
+    compare_with_all(&all, 0).await;
+    assert_eq!(eu.get(&format!("{PATH}/dana")).await.expect(200)["spec"]["groups"], json!([]));
+    for (token, status) in [(&demoted, 200), (&removed, 401), (&lost, 401)] {
+        eu.get_by(token, OPEN).await.expect(status);
+    }
+    let take_back = |is_dry_run| eu.api.people(Entry::User, Command::Restore { names: Vec::new(), is_dry_run });
+    let listed = take_back(true).await.unwrap()["restored"].take();
+    assert_eq!(
+        listed,
+        json!([{"kind": "user", "name": "lena", "groups": ["dev"], "url": null, "regions": ["ap", "us"]}])
+    );
+    eu.get_by(&lost, OPEN).await.expect(401);
+    take_back(false).await.unwrap();
+    eu.get_by(&lost, OPEN).await.expect(200);
+    eu.get_by(&gone, OPEN).await.expect(401);
+    assert!(review(eu).await.people.is_empty());
+}
+
+#[tokio::test]
+async fn a_restored_copy_of_an_absent_root_gives_no_group_back() {
+    let all = world().await;
+    let [eu, us, ap] = &all[..] else { unreachable!() };
+    let token = add(eu, "dana", 1).await;
+    spread(&all).await;
+    let saved = backup(us);
+    eu.merge(&format!("{PATH}/dana"), &json!({"spec": {"groups": []}})).await.expect(200);
+    spread(&all).await;
+
+    eu.link.cut.store(true, Relaxed);
+    restore(us, &saved);
+    assert_eq!(status(us, &token, MAPS).await, 200);
+    compare(us, ap).await;
+    assert_eq!(status(us, &token, MAPS).await, 403);
+}
+
+#[tokio::test]
+async fn one_tenants_churn_leaves_the_others_entries_in_the_journal() {
+    let all = world().await;
+    let (us, noisy) = (&all[1], "/clusters/root:noisy");
+    us.post(WORKSPACES, &named("noisy")).await.expect(201);
+    us.grant(GLOBEX, "alice", ACCESS).await;
+    let bindings = format!("{GLOBEX}{RBAC}/namespaces/default/rolebindings");
+    us.post(&bindings, &binding("alice", "edit")).await.expect(201);
+    let saved = backup(us);
+
+    us.delete(&format!("{bindings}/edit-alice")).await.expect(200);
+    let roles = format!("{noisy}{RBAC}/namespaces/default/roles");
+    for number in 0..200 {
+        let (name, large) = (format!("r{number}"), "x".repeat(15_000));
+        us.post(&roles, &role(&name, "get list", "", &large)).await.expect(201);
+        us.merge(&format!("{roles}/{name}"), &role(&name, "get", "", &large)).await.expect(200);
+    }
+    spread(&all).await;
+    let usage = us.home.read_local().usage(&hanse_store::record::cluster());
+    assert!((1 << 20..2 << 20).contains(&usage.bytes), "{usage:?}");
+
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    assert_eq!(status(us, "alice", MAPS).await, 403);
+    assert!(texts(&review(us).await.undecided)[0].starts_with("no other region had all revocations"));
+}

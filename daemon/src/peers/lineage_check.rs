@@ -1,0 +1,191 @@
+//! One rule for every new lineage: it compares itself with what each other region holds of it, before that region gets
+//! anything from it, and before it serves its own clients if it reaches that region.
+//!
+//! | step | takes from the other region | see |
+//! | --- | --- | --- |
+//! | 1 | the workspaces that were created or have moved away since | [`hanse_store::restored`] |
+//! | 2 | the refusals | [`hanse_api_revocation::comparison`] |
+//! | 3 | the newer names, and the keys that no longer count | [`hanse_store::yielding`] |
+//!
+//! The last commit marks the region as compared. Until then a failure repeats all steps.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Error, Result, bail};
+use hanse_api_http::federation::Federation;
+use hanse_api_revocation::review::Finding;
+use hanse_api_server::api::Api;
+use hanse_api_workspace::merge;
+use hanse_base::clock::Clock;
+use hanse_base::id::{ClusterId, DaemonId, GroupId};
+use hanse_store::format::WITH_YIELDING;
+use hanse_store::home::Home;
+use hanse_store::restored::Learned;
+use hanse_store::state::State;
+use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::yielding::Yielding;
+use hanse_sync::mesh::LinkState;
+use hanse_tree::documents::Documents;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::config::group_of;
+use crate::peers::forwarding::Forwarding;
+use crate::peers::tree_exchange::pull_copy;
+
+/// The longest time that a new lineage holds its requests, and what each of its workspaces adds to that.
+const HOLD_MAX: Duration = Duration::from_secs(15);
+const HOLD_PER_WORKSPACE: Duration = Duration::from_millis(1);
+/// The longest wait for a new lineage to raise its format, which its first leader does at once.
+const RAISE_WAIT: Duration = Duration::from_secs(3);
+/// The polling interval of both waits. Neither a comparison's end nor a format is an event.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// The most rows in one transaction, each of up to 256 KiB.
+const BATCH_MAX: usize = 32;
+
+/// The parts of a daemon that compare its lineage.
+pub(crate) struct LineageCheck {
+    pub(crate) home: Arc<dyn Home>,
+    pub(crate) forwarding: Forwarding,
+    pub(crate) api: Arc<Api>,
+    pub(crate) clock: Arc<dyn Clock>,
+    /// The newest format that this daemon lets its region write.
+    pub(crate) allowed_format: u8,
+}
+
+impl LineageCheck {
+    /// Compares this group with the copies that a daemon of another group has.
+    pub(crate) async fn compare(&self, witness: &GroupId, daemon: DaemonId) -> Result<()> {
+        let end = Instant::now() + RAISE_WAIT;
+        while self.home.read_local().format() < self.allowed_format && Instant::now() < end {
+            sleep(LOOK_EVERY).await;
+        }
+        let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await.map_err(Error::msg)?;
+
+        let mut parts = Learned::parts(witness, &copy, &heads);
+        let last = parts.pop();
+        for part in parts {
+            commit(&*self.home, &*self.clock, vec![Operation::Learn(part)]).await?;
+        }
+        let is_newer = self.api.compare_with(witness).await?;
+
+        let state = self.home.read_linearizable().await?;
+        let (findings, operations) = newer_rows(&state, witness, &copy, is_newer);
+        drop(state);
+        self.api.add_findings(findings).await?;
+        commit_rows(&*self.home, &*self.clock, operations).await?;
+
+        commit(&*self.home, &*self.clock, last.into_iter().map(Operation::Learn).collect()).await?;
+        let lost = self.home.read_local().restored().map_or(0, |restored| restored.lost);
+        tracing::info!(%witness, rows = copy.len(), lost, "this lineage is compared with what another region holds of it");
+        Ok(())
+    }
+
+    /// Whether the daemon must hold its requests at its start. One that has just joined a later lineage has no state yet.
+    pub(crate) fn must_hold(&self) -> bool {
+        let (state, fence) = (self.home.read_local(), self.forwarding.fence());
+        match state.region() {
+            Some(_) => self.uncompared(&state).next().is_some(),
+            None => fence.lineage() != group_of(&fence.config.region),
+        }
+    }
+
+    /// Ends the hold once every region is compared or out of reach, and this one knows their workspaces.
+    pub(crate) async fn release(&self, federation: &dyn Federation) {
+        let workspaces = u32::try_from(self.home.read_local().cluster_count()).unwrap_or(u32::MAX);
+        let waiting = async {
+            while !self.is_compared() {
+                sleep(LOOK_EVERY).await;
+            }
+            merge::caught_up(federation).await;
+        };
+        if timeout(HOLD_MAX + HOLD_PER_WORKSPACE * workspaces, waiting).await.is_err() {
+            tracing::warn!("this lineage is not compared with all regions that it reaches: serving anyway");
+        }
+        self.api.hold(false);
+    }
+
+    /// The daemons of the regions that have not been compared.
+    fn uncompared(&self, state: &State) -> impl Iterator<Item = DaemonId> + use<> {
+        let directory = self.forwarding.directories().now();
+        let others = directory.members.iter().filter(|member| group_of(&member.region) != *state.group());
+        let uncompared = others.filter(|member| state.must_learn_from(&group_of(&member.region)));
+        Vec::from_iter(uncompared.map(|member| member.daemon)).into_iter()
+    }
+
+    fn is_compared(&self) -> bool {
+        let (state, links) = (self.home.read_local(), self.forwarding.mesh().links());
+        let is_unreachable = |daemon: DaemonId| {
+            let link = links.iter().find(|link| link.peer.daemon == daemon);
+            link.is_some_and(|link| matches!(link.state, LinkState::Down { not_a_member: false, .. }))
+        };
+        state.region().is_some() && self.uncompared(&state).all(is_unreachable)
+    }
+}
+
+/// The findings and the operations that follow from a copy's rows of the workspaces that are at home here.
+pub(super) fn newer_rows(
+    state: &State,
+    witness: &GroupId,
+    copy: &Documents,
+    is_newer: bool,
+) -> (Vec<Finding>, Vec<Operation>) {
+    let (mut findings, mut operations) = (Vec::new(), Vec::new());
+    let can_yield = state.format() >= WITH_YIELDING;
+    for yielding in state.yieldings(copy, is_newer) {
+        findings.push(match (&yielding, can_yield) {
+            (Yielding::ClaimLast(id), _) => {
+                let text = "the workspace was deleted, and is back with the grants that it had then";
+                Finding::undecided(Some(id.clone()), witness, text.to_owned())
+            }
+            (Yielding::Follow(id, _), true) => {
+                let before = state.tree().path(id).unwrap_or_else(|| id.to_string());
+                Finding::decided(Some(id.clone()), witness, format!("the workspace was renamed or moved from {before}"))
+            }
+            (Yielding::Follow(id, _), false) => {
+                let text = "the workspace was renamed or moved, and is back: the region's upgrade is not finalized";
+                Finding::undecided(Some(id.clone()), witness, text.to_owned())
+            }
+        });
+        operations.extend(can_yield.then_some(Operation::Yield(yielding)));
+    }
+
+    for (id, group) in distrusted(state, copy) {
+        findings.push(Finding::decided(
+            Some(id.clone()),
+            witness,
+            format!("the keys of region {group} were distrusted"),
+        ));
+        operations.push(Operation::Distrust { id, group });
+    }
+    (findings, operations)
+}
+
+/// The former homes that a row here has, and the copy's row of the same stay lacks. A stay only ever loses some.
+fn distrusted(state: &State, copy: &Documents) -> Vec<(ClusterId, GroupId)> {
+    let mut all = Vec::new();
+    for (id, cluster) in state.clusters() {
+        let Some(own) = state.custody(id).filter(|custody| !custody.former.is_empty()) else { continue };
+        let Some(newer) = copy.get(id).filter(|row| row.epoch == cluster.epoch && !row.deleted) else { continue };
+        let is_trusted = |group: &GroupId| newer.custody.as_ref().is_none_or(|custody| custody.former.contains(group));
+        all.extend(own.former.iter().filter(|group| !is_trusted(group)).map(|group| (id.clone(), group.clone())));
+    }
+    all
+}
+
+/// Commits operations that each write a row.
+pub(super) async fn commit_rows(home: &dyn Home, clock: &dyn Clock, operations: Vec<Operation>) -> Result<()> {
+    for batch in operations.chunks(BATCH_MAX) {
+        commit(home, clock, batch.to_vec()).await?;
+    }
+    Ok(())
+}
+
+async fn commit(home: &dyn Home, clock: &dyn Clock, operations: Vec<Operation>) -> Result<()> {
+    let txn = Txn { time_ms: clock.wall_ms(), preconditions: Vec::new(), operations };
+    if let Outcome::Refused(refusal) = home.submit(txn).await? {
+        tracing::error!(%refusal, "what another region holds of this one's workspaces cannot be used");
+        bail!(refusal);
+    }
+    Ok(())
+}
