@@ -460,8 +460,8 @@ fn line_of(stream: &mut BufReader<UnixStream>) -> io::Result<String> {
 
 const SOCKET: &str = "admin.sock";
 /// The read-only requests, which may be retried on one daemon after another.
-const QUESTIONS: [&str; 10] =
-    ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions", "people"];
+const QUESTIONS: [&str; 11] =
+    ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions", "people", "review"];
 /// Timeout of a request. The daemon's own timeout for its peers is no longer than this.
 const PATIENCE: Duration = Duration::from_secs(8);
 /// Timeout for one chunk of a file, or for the result of a transfer.

@@ -49,6 +49,11 @@ impl Grant {
         Self { subject, role, workspace, namespace: None, kube: kube.clone() }
     }
 
+    /// The same role, in this namespace only if one is given.
+    pub(crate) fn within(self, namespace: Option<String>) -> Self {
+        Self { namespace, ..self }
+    }
+
     /// Creates the bindings. Idempotent.
     pub(crate) fn grant(&self, as_json: bool) -> Result<String, ClientError> {
         let path = resolve(&self.kube, &self.workspace)?;
@@ -93,7 +98,8 @@ impl Grant {
         }
         if deleted.is_empty() {
             let why = format!(
-                "`hanse grant` has not given {} the role {} in {path}: `hanse who-can` shows the bindings",
+                "`hanse grant` has not given {0} the role {1} in {path}: `hanse who-can` shows the bindings, and \
+                 an administrator ends all grants of a name with `hanse revoke {0} --all`",
                 self.subject, self.role
             );
             return Err(ClientError::Refused(why));

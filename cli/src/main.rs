@@ -25,6 +25,7 @@ mod distrust;
 mod evacuation;
 mod explain;
 mod grant;
+mod holdings;
 mod kube;
 mod kubeconfig;
 mod kubeconfig_command;
@@ -35,6 +36,8 @@ mod people;
 mod region;
 mod remote;
 mod restore;
+mod review;
+mod revoke;
 mod status;
 mod survival;
 mod table;
@@ -204,7 +207,13 @@ enum Command {
         #[command(subcommand)]
         command: RestoreCommand,
     },
-    /// Add, list and remove the users whose tokens count in every region
+    /// Show what a region has found in the other regions after a restore or a takeover, and confirm it
+    ///
+    /// The region has repeated the revocations and renames that the others knew of. What it could not decide is left to
+    /// you. `hanse status` warns until you confirm.
+    #[command(after_help = "Examples:\n  hanse review --region eu\n  hanse review --region eu --confirm")]
+    Review(review::ReviewCommand),
+    /// Add, list, rotate and remove the users whose tokens count in every region
     User {
         #[command(subcommand)]
         verb: people::user::Verb,
@@ -230,8 +239,9 @@ enum Command {
         after_help = "Examples:\n  hanse grant alice edit root:acme:shop\n  hanse grant group:support view -n orders"
     )]
     Grant(grant::Grant),
-    /// Take back what `hanse grant` has given
-    Revoke(grant::Grant),
+    /// Take back what `hanse grant` has given, or all that a name holds
+    #[command(after_help = "Examples:\n  hanse revoke alice edit root:acme:shop\n  hanse revoke alice --all")]
+    Revoke(revoke::Revoke),
     /// Show whom the bindings of a workspace grant a verb. They need access to it, too: `hanse who-can access /`
     #[command(
         after_help = "Examples:\n  hanse who-can create secrets -w root:acme\n  hanse who-can use workspacetypes/team"
@@ -325,6 +335,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Debug => show(&pretty(&debug::in_snake_case(client.ask(&json!({"request": "debug"}))?)))?,
         Command::Backup { command, quiet } => show(&command.run(&client, (!quiet).then_some(form))?)?,
         Command::Restore { command } => show(&command.run(&client, as_json)?)?,
+        Command::Review(review) => show(&review.run(&client, as_json)?)?,
         Command::User { verb } => show(&people::user::run(&client, verb, as_json)?)?,
         Command::Issuer { verb } => show(&people::issuer::run(&client, verb, as_json)?)?,
         Command::Login(login) => show(&login.run(as_json)?)?,
@@ -333,7 +344,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
         Command::Kubeconfig(command) => show(&command.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
-        Command::Revoke(grant) => show(&grant.revoke(as_json)?)?,
+        Command::Revoke(revoke) => show(&revoke.run(&client, as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,
         Command::Top(top) => show(&top.run(form)?)?,
         Command::Console(console) => console.run()?,

@@ -1,6 +1,7 @@
 //! The requests that [`user`] and [`issuer`] share. Both kinds are objects in `root`.
 
 pub(crate) mod issuer;
+pub(crate) mod lost;
 pub(crate) mod user;
 
 use hanse_schema::time::{Moment, Precision};
@@ -14,12 +15,16 @@ use crate::table::age;
 /// Creates an object at the home of `root`. `entry` is `user` or `issuer`.
 fn add(client: &Client, entry: &str, object: &Value) -> Result<Value, ClientError> {
     let request = json!({"request": "add-person", "entry": entry, "object": object.to_string()});
-    let first = known(client.ask(&request))?;
+    at_root(client, &request, &format!("adds {entry}s"))
+}
+
+/// Sends a request to the home of `root`. `action` says what only that region does.
+fn at_root(client: &Client, request: &Value, action: &str) -> Result<Value, ClientError> {
+    let first = known(client.ask(request))?;
     let Some(home) = first["home"].as_str() else { return Ok(first) };
-    let only =
-        |advice: &str| ClientError::Refused(format!("only region {home}, which holds `root`, adds {entry}s{advice}"));
+    let only = |advice: &str| ClientError::Refused(format!("only region {home}, which holds `root`, {action}{advice}"));
     let response = match client.in_region(home) {
-        Ok(there) => there.ask(&request)?,
+        Ok(there) => there.ask(request)?,
         Err(error) if first["reachable"] == false || matches!(error, ClientError::NoResponse { .. }) => {
             return Err(only(", and it is out of reach: try again when it is back. A removal works meanwhile"));
         }
@@ -57,10 +62,10 @@ fn remove(client: &Client, entry: &str, name: &str) -> Result<(Value, String), C
 }
 
 /// Explains the response of a daemon that does not know these requests.
-fn known(response: Result<Value, ClientError>) -> Result<Value, ClientError> {
+pub(crate) fn known(response: Result<Value, ClientError>) -> Result<Value, ClientError> {
     match response {
         Err(ClientError::Refused(why)) if why.contains("unknown variant") => {
-            Err(ClientError::Refused("this daemon keeps no users and issuers: upgrade it to Hanse 0.3".to_owned()))
+            Err(ClientError::Refused("this daemon is too old for the command: upgrade it".to_owned()))
         }
         response => response,
     }

@@ -13,7 +13,7 @@ use crate::client::ClientError;
 use crate::kube::{Kube, admin, escaped, unless};
 
 /// The commands whose requests the API serves.
-const COMMANDS: [&str; 8] = ["status", "tree", "explain", "members", "backup", "restore", "user", "issuer"];
+const COMMANDS: [&str; 9] = ["status", "tree", "explain", "members", "backup", "restore", "review", "user", "issuer"];
 
 /// A client of `/admin`.
 #[derive(Debug, Clone)]
@@ -46,6 +46,11 @@ impl Remote {
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, why));
         }
         Ok((is_asked || !is_local && kube.context().is_ok()).then_some(Self { kube, daemon: None }))
+    }
+
+    /// A client for the kubeconfig's context.
+    pub(crate) const fn new(kube: Kube) -> Self {
+        Self { kube, daemon: None }
     }
 
     /// Sends a request, and returns the response. Unless a region was chosen, another one replaces a silent one.

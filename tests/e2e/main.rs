@@ -42,6 +42,7 @@ mod names;
 mod objects;
 mod observe;
 mod orders;
+mod past;
 mod people;
 mod quota;
 mod region;

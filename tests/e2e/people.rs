@@ -22,18 +22,17 @@ status() { until hanse status | grep -A1 -- "$1"; do sleep 0.2; done; }
 "#;
 
 const USERS: &[Step] = &[
-    works("await sh -c 'hanse kubeconfig update | grep ^us'; ! hanse status | grep 'users and issuers'", &[]),
+    works("await sh -c 'hanse kubeconfig update | grep ^us'", &[]),
     // Through the other region, and through the sockets.
     works(
         "hanse user add alice --group dev,ops --context us >alice.yaml; hanse --data-dir $data user add bob --expires 1s >bob.yaml
          as alice us; as alice eu; await gone bob eu; as bob us; hanse user list; ! grep -r $(grep -o 'hanse_alice_[0-9a-f]*' alice.yaml) $data",
         &["added the user alice", "<alice in us>", "<alice in eu>", "has expired at", "alice   dev,ops   never", "bob     -         expired"],
     ),
-    works("status 'users and issuers count for'", &["region eu", "a stretched `root` removes this limit"]),
-    fails("hanse user add alice", &["exists", "hanse user remove alice"]),
+    fails("hanse user add alice", &["exists", "hanse user rotate alice"]),
     fails("hanse user add system:admin", &["letters, digits"]),
     fails("hanse user add carol --expires 90", &["such as 12h or 90d"]),
-    fails("hanse user remove kcp-admin", &["there is no user", "not those of files"]),
+    fails("hanse user remove kcp-admin", &["a user of the token file", "hanse user rotate kcp-admin"]),
     fails("hanse --socket $data/us-1/admin.sock user add carol", &["only region eu", "--kubeconfig"]),
     fails("hanse user add carol --kubeconfig alice.yaml", &["only the federation's administrators"]),
     works(

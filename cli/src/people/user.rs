@@ -1,4 +1,4 @@
-//! `hanse user`: adds, lists and removes the users whose tokens count in every region.
+//! `hanse user`: adds, lists, rotates and removes the users whose tokens count in every region.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -13,11 +13,12 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{age_of, say, unix_ms};
-use crate::client::{Client, ClientError};
+use crate::client::{self, Client, ClientError};
+use crate::holdings::Holdings;
 use crate::kubeconfig::regions::Region;
 use crate::kubeconfig::{Context, write};
 use crate::members::duration;
-use crate::output::one_line;
+use crate::output;
 use crate::table::{moment, render};
 
 /// A longer life is a mistake in the unit.
@@ -46,7 +47,33 @@ pub(crate) enum Verb {
     /// Show the users that `hanse user add` has added
     #[command(visible_alias = "ls")]
     List,
-    /// End a user's token and open requests in every region
+    /// Replace a user's token, and print a kubeconfig with the new one
+    ///
+    /// The old token ends in every region, and never counts again. Groups and grants stay. It also takes a user of the
+    /// token file, such as the first administrator, kcp-admin. Only the region that holds `root` can rotate.
+    #[command(after_help = "Examples:
+  hanse user rotate alice >alice.yaml
+  hanse user rotate kcp-admin >admin.yaml")]
+    Rotate {
+        /// The user
+        #[arg(value_parser = name)]
+        name: String,
+        /// How long the new token lasts [default: as long as the old one would have]
+        #[arg(long, value_name = "TIME", value_parser = life)]
+        expires: Option<Duration>,
+    },
+    /// Take back the users and issuers that `root` has lost, from what the other regions had
+    ///
+    /// After a restore or an empty start of the region of `root`, `hanse status` names them. Their tokens count again.
+    /// Those that were removed stay removed.
+    Restore {
+        /// The users or issuers [default: all]
+        names: Vec<String>,
+        /// List them, with their groups, and change nothing
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// End a user's token, certificates and open requests in every region
     ///
     /// Any region can remove, also while others are down. Those take the removal over when they are back.
     #[command(visible_alias = "rm")]
@@ -77,36 +104,97 @@ pub(crate) fn run(client: &Client, verb: &Verb, as_json: bool) -> Result<String,
         }
         Verb::Remove { name } => {
             let (response, mut lines) = super::remove(client, "user", name)?;
-            if let Some(paths) = granted(&response) {
-                lines += &one_line(&format!(
-                    "the grants in {paths} stay, and would count for a new user of this name: `hanse revoke` ends them"
-                ));
-                lines.push('\n');
-            }
+            lines += &output::lines(&left_behind(name, &response)?);
             Ok(if as_json { format!("{response:#}\n") } else { lines })
         }
+        Verb::Rotate { name, expires } => {
+            let content = rotate(client, name, *expires)?;
+            Ok(if as_json { format!("{content:#}\n") } else { write::text(&content) })
+        }
+        Verb::Restore { names, dry_run } => super::lost::restore(client, names, *dry_run, as_json),
     }
+}
+
+/// A new token, and its hash.
+fn new_token(name: &str) -> Result<(String, String), ClientError> {
+    let mut secret = [0; people::DIGITS / 2];
+    getrandom::fill(&mut secret).map_err(|error| ClientError::Refused(format!("no token can be made: {error}")))?;
+    let token = people::token(name, &secret);
+    let hash = digits(&Sha256::digest(&token));
+    Ok((token, hash))
+}
+
+fn end_of(life: Duration) -> String {
+    let end = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() + life;
+    moment(end.as_secs().saturating_add(1) * 1000)
+}
+
+fn lasts_until(name: &str, expires: &Value) -> String {
+    expires.as_str().map_or_else(|| format!("`hanse user remove {name}`"), str::to_owned)
 }
 
 /// Returns the kubeconfig. Says on standard error what it has made.
 fn add(client: &Client, name: &str, groups: &[String], life: Option<Duration>) -> Result<Value, ClientError> {
-    let mut secret = [0; people::DIGITS / 2];
-    getrandom::fill(&mut secret).map_err(|error| ClientError::Refused(format!("no token can be made: {error}")))?;
-    let token = people::token(name, &secret);
-    let mut spec = json!({"tokenHash": digits(&Sha256::digest(&token)), "groups": groups});
+    let (token, hash) = new_token(name)?;
+    let mut spec = json!({"tokenHash": hash, "groups": groups});
     if let Some(life) = life {
-        let end = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default() + life;
-        spec["expires"] = moment(end.as_secs().saturating_add(1) * 1000).into();
+        spec["expires"] = end_of(life).into();
     }
     let added = super::add(client, "user", &json!({"metadata": {"name": name}, "spec": spec}))?;
     protect_output();
-    let until = spec["expires"].as_str().map_or_else(|| format!("`hanse user remove {name}`"), str::to_owned);
-    say(&format!("added the user {name}; the token lasts until {until}"));
-    say(&match granted(&added) {
-        Some(paths) => format!("Warning: this name has grants already, in {paths}"),
-        None => format!("give the user a role: hanse grant {name} edit WORKSPACE"),
-    });
+    say(&format!("added the user {name}; the token lasts until {}", lasts_until(name, &spec["expires"])));
+
+    let holdings: Holdings = client::read(&added)?;
+    let warnings = [
+        holdings.granted().map(|paths| format!("Warning: this name has grants already, in {paths}")),
+        holdings.home().map(|path| format!("Warning: this name has a home already, with its objects: {path}")),
+        holdings.certified().map(|paths| format!("Warning: this name has certificates already, signed by {paths}")),
+    ];
+    warnings.iter().flatten().for_each(|warning| say(warning));
+    if warnings.iter().any(Option::is_some) {
+        say(&format!("if that was somebody else, end it all: hanse revoke {name} --all"));
+    } else {
+        say(&format!("give the user a role: hanse grant {name} edit WORKSPACE"));
+    }
+    holdings.unasked().iter().for_each(|line| say(line));
     kubeconfig(name, &token, &added)
+}
+
+/// Returns the kubeconfig. Says on standard error what has ended.
+fn rotate(client: &Client, name: &str, life: Option<Duration>) -> Result<Value, ClientError> {
+    let (token, hash) = new_token(name)?;
+    let request = json!({"request": "rotate-user", "name": name, "token_hash": hash, "expires": life.map(end_of)});
+    let response = super::at_root(client, &request, "rotates tokens")?;
+    protect_output();
+
+    let until = lasts_until(name, &response["rotated"]["expires"]);
+    say(&format!("the old token of {name} has ended; the new one lasts until {until}"));
+    if response["rotated"]["file_tokens"] != 0 {
+        say(&format!(
+            "the lines of {name} in the token files are void: replace each kubeconfig that has the old token"
+        ));
+    }
+    for region in texts(&response["unconfirmed"]) {
+        say(&format!("region {region} has not confirmed it, and accepts the old token until it reaches one that has"));
+    }
+    kubeconfig(name, &token, &response)
+}
+
+/// The lines that say what a removed user's name has held, and still holds.
+fn left_behind(name: &str, response: &Value) -> Result<Vec<String>, ClientError> {
+    let holdings: Holdings = client::read(response)?;
+    let stays = [
+        holdings.granted().map(|paths| format!("the grants in {paths} stay")),
+        holdings.home().map(|path| format!("the home {path} stays open")),
+    ];
+    let mut lines =
+        Vec::from_iter(holdings.certified().map(|paths| format!("the certificates signed by {paths} have ended")));
+    if stays.iter().any(Option::is_some) {
+        lines.extend(stays.into_iter().flatten());
+        lines.push(format!("that would count for a new user of this name: `hanse revoke {name} --all` ends it"));
+    }
+    lines.extend(holdings.unasked());
+    Ok(lines)
 }
 
 /// A kubeconfig with a context for each region. The current one is at the home of `root`.
@@ -114,7 +202,8 @@ fn kubeconfig(name: &str, token: &str, added: &Value) -> Result<Value, ClientErr
     let mut regions = Region::all(&added["regions"]);
     regions.sort_by_key(|region| added["region"] != region.name);
     let Some(first) = regions.first() else {
-        let why = format!("no region has told its address: type `hanse user remove {name}`, and see `hanse status`");
+        let why =
+            format!("no region has told its address: see `hanse status`, and then type `hanse user rotate {name}`");
         return Err(ClientError::Refused(why));
     };
     let mut cluster = json!({"server": format!("{}/clusters/root", first.server)});
@@ -133,11 +222,6 @@ fn protect_output() {
     {
         say(&format!("Warning: others may be able to read the file: {error}"));
     }
-}
-
-/// The workspaces that have grants for the name.
-fn granted(response: &Value) -> Option<String> {
-    Some(texts(&response["granted"]).join(", ")).filter(|paths| !paths.is_empty())
 }
 
 fn table(response: &Value) -> String {

@@ -1,0 +1,192 @@
+//! With real daemons: what a restore, a takeover or an empty start brings back overrides nothing that the other regions
+//! know, and ended credentials stay ended.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use hanse_tests::binary::binary;
+use hanse_tests::federation::Federation;
+use hanse_tests::needs;
+
+use crate::shell::{Shell, Step, fails, works};
+
+/// `at DAEMON PATH …` is kubectl at one daemon. `as NAME DAEMON PATH …` is the same with a user's token. `has REGION TEXT`
+/// tells whether the state of a region has a text.
+const FUNCTIONS: &str = r#"
+exec 2>&1
+data=$(dirname "$KUBECONFIG")
+export HANSE_DATA_DIR=$data
+server() { sed -n 's#^listen = "\(.*\)"#https://\1#p' $data/$1/hansed.toml | head -1; }
+at() { kubectl -s $(server $1)/clusters/$2 "${@:3}"; }
+token() { kubectl --kubeconfig $1.yaml config view --raw -o 'jsonpath={.users[0].user.token}'; }
+as() { at $2 $3 --token $(token $1) "${@:4}"; }
+add() { hanse user add "$@" >$1.yaml; }
+await() { until "$@" >/dev/null 2>&1; do sleep 0.1; done; }
+has() { hanse backup region -q --region $1 --to probe.backup; grep -qa "$2" probe.backup; found=$?; rm probe.backup; return $found; }
+"#;
+
+fn shell(federation: &Federation) -> Result<Shell> {
+    needs::programs(&["kubectl", "openssl"])?;
+    let first = format!("PATH='{}':$PATH{FUNCTIONS}", binary("")?.display());
+    Ok(Shell::new(federation, &[])?.beginning_with(first).with_timeout_s(120))
+}
+
+/// Loses the only daemon of a region with its disk, types a step that restores it, and starts it.
+async fn lose(federation: &mut Federation, shell: &Shell, daemon: &str, restore: &Step) -> Result<()> {
+    federation.kill(daemon)?;
+    fs::remove_dir_all(federation.path().join(daemon).join("data"))?;
+    shell.run(restore)?;
+    federation.start(daemon)?;
+    federation.ready(daemon).await
+}
+
+fn end(mut federation: Federation) -> Result<()> {
+    ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    federation.stop()
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        "set -e; add bob; hanse ws create shop --region us; hanse ws create lab --region us; hanse grant bob cluster-admin root:shop
+         hanse backup region -q --region us --to us.backup
+         at us-1 root delete ws shop; hanse ws create shop --region eu; hanse ws rename lab studio; await at eu-1 root get ws studio",
+        &[],
+    ))?;
+    let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &["hanse review"]);
+    lose(&mut federation, &shell, "us-1", &restore).await?;
+
+    shell.run_all(&[
+        fails("as bob us-1 root:shop get secrets", &["Forbidden"]),
+        works("at us-1 root get ws", &["shop ", " eu ", "shop-", " us ", "studio "]),
+        works("hanse status", &["cannot decide: in root:shop-", "was deleted", "hanse review --region us"]),
+        works("hanse review --region us --confirm", &["root:studio: the workspace was renamed or moved from root:lab", "confirmed"]),
+        works("hanse status >status; ! grep 'older state' status", &[]),
+    ])?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn a_takeover_by_a_standby_that_lags_undoes_no_revocation() -> Result<()> {
+    let mut federation = Federation::up_with("eu,us", &["--standby", "eu=us"])?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        "set -e; add dave; add nina; add adam --group system:kcp:admin; hanse ws create shop --region eu
+         hanse grant dave edit root:shop; hanse grant nina view root:shop; hanse grant nina edit root:shop -n default
+         await as nina eu-2 root:shop get secrets",
+        &[],
+    ))?;
+    federation.terminate("eu-2")?;
+    // Publications arrive in order, and the last entry of the journal is the last of them.
+    shell.run(&works(
+        r#"set -e; hanse revoke dave edit root:shop; kubectl patch federationuser adam --type merge -p '{"spec":{"groups":[]}}'
+           hanse revoke nina edit root:shop -n default; await has us '"version":"deleted"'"#,
+        &[],
+    ))?;
+    federation.kill("eu-1")?;
+    federation.start("eu-2")?;
+
+    shell.run_all(&[
+        works("await hanse --socket $data/eu-2/admin.sock members; hanse region takeover eu --yes", &["is region eu now", "to dave", "user adam"]),
+        fails("as dave eu-2 root:shop get secrets", &["Forbidden"]),
+        fails("as dave us-1 root:shop get secrets", &["Forbidden"]),
+        fails("as adam eu-2 root:shop get secrets", &["Forbidden"]),
+        fails("as nina eu-2 root:shop get secrets", &["Forbidden"]),
+        works("as nina eu-2 root:shop get configmaps", &["kube-root-ca.crt"]),
+    ])?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn users_outlast_the_region_of_root_and_come_back_after_its_empty_start() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        r#"set -e; add alice; add bob; hanse ws create shop --region us; hanse grant alice edit root:shop; hanse user remove bob
+           printf '[workspaces]\ncopy_age_s_max = 4\n' >>$data/us-1/hansed.toml; await has us '"name":"alice","uid"'"#,
+        &[],
+    ))?;
+    federation.kill("eu-1")?;
+    federation.terminate("us-1")?;
+    federation.start("us-1")?;
+    shell.run(&works(
+        "until as alice us-1 root get ws 2>&1 | grep 'the limit is 4 s'; do sleep 0.2; done; as alice us-1 root:shop get configmaps",
+        &["kube-root-ca.crt"],
+    ))?;
+
+    // A federation of 0.3.0 lacks the key.
+    shell.run(&works("sed -i /users_outlast_copy/d $data/us-1/hansed.toml", &[]))?;
+    federation.terminate("us-1")?;
+    federation.start("us-1")?;
+    shell.run_all(&[
+        works("until as alice us-1 root:shop get configmaps 2>&1 | grep 'cannot be verified'; do sleep 0.2; done", &[]),
+        fails("hanse status", &["users_outlast_copy = true"]),
+    ])?;
+
+    fs::remove_dir_all(federation.path().join("eu-1/data"))?;
+    shell.run(&works("hansed restore --empty --config $data/eu-1/hansed.toml", &["hanse user restore"]))?;
+    federation.start("eu-1")?;
+    federation.ready("eu-1").await?;
+    shell.run_all(&[
+        works("hanse status; true", &["has lost users or issuers that other regions had: alice\n", "hanse user restore"]),
+        fails("as alice eu-1 root:shop get configmaps", &["must be logged in"]),
+        works("hanse user restore", &["user   alice", "count again"]),
+        works("as alice us-1 root:shop get configmaps", &["kube-root-ca.crt"]),
+        fails("as bob us-1 root get ws", &["must be logged in"]),
+    ])?;
+    end(federation)
+}
+
+const CREDENTIALS: &[Step] = &[
+    fails(
+        "add carol; kubectl get federationuser carol -o yaml >manifest; hanse user remove carol; kubectl apply -f manifest",
+        &["this token was ended"],
+    ),
+    works(
+        r#"set -e; add alice; hanse ws create acme --region us; hanse grant alice admin root:acme; hanse ws create root:acme:shop --kubeconfig alice.yaml
+           cp alice.yaml own.yaml; hanse ws '~' --kubeconfig own.yaml; kubectl --kubeconfig own.yaml create secret generic diary
+           openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout alice.key -subj /CN=alice -out alice.csr
+           as alice us-1 root:acme:shop create -f - <<<'{"apiVersion":"certificates.k8s.io/v1","kind":"CertificateSigningRequest","metadata":{"name":"mine"},
+             "spec":{"signerName":"kubernetes.io/kube-apiserver-client","usages":["client auth"],"request":"'$(base64 -w0 alice.csr)'"}}'
+           as alice us-1 root:acme:shop certificate approve mine
+           at us-1 root:acme:shop wait csr mine --for 'jsonpath={.status.certificate}'
+           at us-1 root:acme:shop get csr mine -o 'jsonpath={.status.certificate}' | base64 -d >alice.crt
+           echo kubectl --kubeconfig anonymous -s $(server us-1)/clusters/root:acme:shop --client-certificate alice.crt --client-key alice.key get cm >certified
+           sh certified"#,
+        &["kube-root-ca.crt"],
+    ),
+    works(
+        "hanse user remove alice",
+        &["certificates signed by root:acme:shop have ended", "the grants in root:acme, root:acme:shop, root:homes:", "hanse revoke alice --all"],
+    ),
+    fails("sh certified", &["must be logged in"]),
+    works("add alice", &["has grants already", "has a home already", "hanse revoke alice --all"]),
+    works("hanse revoke alice --all </dev/null", &["root:acme:shop", "role cluster-admin", "the home is closed", "ended 4 grants of alice"]),
+    fails("as alice eu-1 root:acme:shop get secrets", &["Forbidden"]),
+    works("hanse ws '~' --kubeconfig alice.yaml; kubectl --kubeconfig alice.yaml get secrets", &["No resources found"]),
+    works(
+        "hanse backup region -q --region us --to us.backup; cp $KUBECONFIG old.yaml; hanse user rotate kcp-admin >admin.yaml",
+        &["the old token of kcp-admin has ended"],
+    ),
+];
+
+#[tokio::test]
+#[ignore = "needs kubectl and openssl"]
+async fn ended_credentials_stay_ended_and_a_name_loses_all_that_it_holds() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run_all(CREDENTIALS)?;
+    let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);
+    lose(&mut federation, &shell, "us-1", &restore).await?;
+    shell.run_all(&[
+        fails("at us-1 root:acme get configmaps", &["must be logged in"]),
+        fails("at eu-1 root get configmaps", &["must be logged in"]),
+        works("as admin us-1 root:acme get configmaps; hanse user list --kubeconfig admin.yaml", &["kube-root-ca.crt", "kcp-admin"]),
+    ])?;
+    end(federation)
+}
