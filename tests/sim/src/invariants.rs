@@ -8,6 +8,7 @@ pub mod fence;
 pub mod kept;
 pub mod linearizable;
 pub mod live;
+pub mod named;
 pub mod one_leader;
 pub mod owner;
 pub mod published;

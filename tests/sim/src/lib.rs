@@ -33,7 +33,7 @@
 //! workspaces and objects must exist and which users may read them. A new feature adds its verb to that scenario.
 //!
 //! With `--sites`, the first region stands at several [`sites`]: it is stretched and loses whole sites besides the other
-//! faults, or it has a standby that takes it over ([`takeover`]).
+//! faults, or it has a standby that takes it over ([`takeover`]). Beside tenants, that standby lags first.
 //!
 //! With `--moves`, and in some of the seeds from 13 on, workspaces also move between regions, and tenants' deleted
 //! workspaces are restored under their own ids. With a standby, the scenario is then [`handover`]: late steps, and a

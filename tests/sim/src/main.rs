@@ -36,6 +36,9 @@ const OF_MOVES: [Mutant; 7] = [
     Mutant::HeirNeverBelieved,
 ];
 
+/// The deliberate bugs that only a restore or an old manifest shows.
+const OF_THE_PAST: [Mutant; 3] = [Mutant::PastDisplaces, Mutant::PastGrants, Mutant::EndedTokenReturns];
+
 /// A whole federation in one process, in virtual time, from one seed
 ///
 /// `hanse-sim run --seeds 1000` runs seeds and stops at the first that breaks a promise; it then prints the line that runs
@@ -86,7 +89,7 @@ struct RunArguments {
     /// Whether further clients write against small budgets; when not given, seeds from 13 on decide, unless they run tenants or a standby
     #[arg(long)]
     budgets: Option<bool>,
-    /// Let the first region stand at several sites; overrides --regions and --tenants
+    /// Let the first region stand at several sites; overrides --regions. Only `standby` goes with --tenants true
     #[arg(long)]
     sites: Option<Layout>,
     /// Threads, each of which runs seeds
@@ -237,6 +240,9 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         let is_among = |mutants: &[Mutant]| mutants.iter().any(|mutant| format!("{mutant:?}") == *name);
         if arguments.sites.is_none() && (is_among(&OF_THE_FENCE) || is_among(&OF_MOVES)) {
             child.args(["--sites", "standby"]);
+        }
+        if arguments.tenants.is_none() && is_among(&OF_THE_PAST) {
+            child.args(["--tenants", "true"]);
         }
         if arguments.moves.is_none() {
             child.args(["--moves", &is_among(&OF_MOVES).to_string()]);

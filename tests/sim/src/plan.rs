@@ -130,6 +130,7 @@ impl Plan {
             Some(layout) => sites::spread(plan, layout, shape.daemons),
             None => plan,
         };
+        plan.tenants |= shape.tenants == Some(true) && shape.layout == Some(Layout::Standby);
         plan.moves &= plan.regions.len() > 1;
         plan.budgets &= shape.budgets == Some(true) || (!plan.tenants && plan.standby().is_none());
         if plan.moves || plan.budgets {
@@ -169,7 +170,8 @@ pub struct Shape {
     pub moves: Option<bool>,
     /// Whether clients write against budgets; drawn when it is left open, but then not beside tenants or a standby.
     pub budgets: Option<bool>,
-    /// The sites of the first region; one when it is left open. A layout overrides `regions` and `tenants`.
+    /// The sites of the first region; one when it is left open. A layout overrides `regions`. It has tenants only
+    /// with a standby, and only if `tenants` says so.
     pub layout: Option<Layout>,
     /// The duration of the fault phase.
     pub chaos: Duration,

@@ -1,8 +1,8 @@
 //! The tenant scenario: users' operations on workspaces, between and during the faults of [`crate::chaos`].
 //!
 //! One [`actor`] performs one action at a time, through any region. A [`model`] records which workspaces and objects
-//! must exist, which users exist, and who may read what. Three invariants compare the responses with the model:
-//! [`crate::invariants::kept`], [`crate::invariants::refused`] and [`crate::invariants::admitted`]. Fault periods
+//! must exist, which workspace holds each path, which users exist, and who may read what. Four invariants compare the
+//! responses with the model: [`crate::invariants::kept`], [`crate::invariants::named`], [`crate::invariants::refused`] and [`crate::invariants::admitted`]. Fault periods
 //! (storms) alternate with calm ones, because a revocation may be delayed only during a fault.
 //!
 //! A new feature adds its verb to `Actor::act`, and the verb's effects to the model.
@@ -15,19 +15,24 @@ mod operator;
 mod people;
 mod probe;
 mod revival;
+mod standby;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use anyhow::Context;
 use hanse_store::state::State;
 use tokio::sync::watch;
 
 use crate::chaos::Chaos;
 use crate::client::Seat;
 use crate::dice::Dice;
+use crate::disk::SimDisk;
 use crate::invariants::{Broken, live};
 use crate::tenants::actor::Actor;
+use crate::tenants::standby::Standby;
+use crate::wire::End;
 use crate::world::World;
 
 /// The users, whose tokens are their names.
@@ -48,10 +53,23 @@ pub struct Shared(Arc<Mutex<Notes>>);
 struct Notes {
     /// The start of the fault-free period; a permanently lost region does not count as a fault. `None` during a storm.
     calm_from: Option<Duration>,
-    /// A region to lose, and the backup to restore it from.
-    disaster: Option<(usize, Option<State>)>,
+    disaster: Option<Disaster>,
+    /// The disk of the standby at the time when it was stopped.
+    standby_disk: Option<SimDisk>,
     counts: Counts,
     is_done: bool,
+}
+
+/// What the actor lets the run do to the machines.
+enum Disaster {
+    /// A region is lost, and restored from this backup.
+    Restore(usize, Box<State>),
+    /// A region is lost for good.
+    Loss(usize),
+    /// The standby stops, unless a fault has damaged it.
+    Lag(End),
+    /// The voters are lost, and the standby takes over with what it had when it stopped.
+    Takeover(End),
 }
 
 impl Shared {
@@ -75,6 +93,7 @@ pub fn run(
     let (concurrency, shared) = ((0..world.plan.regions.len()).map(permit).collect(), Shared::default());
     let mut actor = Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone());
     actor.moves = world.plan.moves.then(|| Dice::new(world.plan.seed).fork("tenants that move"));
+    actor.standby = world.plan.standby().map(Standby::Follows);
     world.client(actor.run());
     let mut run = Run { world, chaos, shared, dice };
     let broken = run.all(stop)?;
@@ -137,18 +156,31 @@ impl Run<'_> {
                 }
             }
             let disaster = self.shared.notes().disaster.take();
-            if let Some((region, backup)) = disaster {
-                match backup {
-                    Some(backup) => self.world.restore_region(region, backup, &mut self.dice)?,
-                    None => self.world.lose_region(region),
-                }
-                self.disturb();
+            if let Some(disaster) = disaster {
+                self.strike(disaster)?;
             }
             if let Err(broken) = self.world.step() {
                 return Ok(Some(broken));
             }
         }
         Ok(None)
+    }
+
+    fn strike(&mut self, disaster: Disaster) -> anyhow::Result<()> {
+        match disaster {
+            Disaster::Restore(region, backup) => self.world.restore_region(region, *backup, &mut self.dice)?,
+            Disaster::Loss(region) => self.world.lose_region(region),
+            Disaster::Lag(standby) => {
+                self.shared.notes().standby_disk = self.world.set_aside(standby);
+                return Ok(());
+            }
+            Disaster::Takeover(standby) => {
+                let disk = self.shared.notes().standby_disk.take().context("the standby has been stopped")?;
+                self.world.take_over_from(standby, disk, &mut self.dice)?;
+            }
+        }
+        self.disturb();
+        Ok(())
     }
 
     fn disturb(&self) {

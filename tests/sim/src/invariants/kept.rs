@@ -1,6 +1,7 @@
 //! No workspace or object disappears without a deletion request, apart from the documented losses of a restore.
 
 use hanse_store::key::Key;
+use hanse_store::published::CLUSTER_ROLE_BINDINGS;
 use hanse_store::state::State;
 
 use super::{Broken, broken};
@@ -24,7 +25,7 @@ pub fn in_tree(model: &Model, forest: &Forest) -> Result<(), Broken> {
 /// Checks a state of a region that includes all acknowledged writes.
 ///
 /// # Errors
-/// A workspace of that region or one of its Secrets must exist, but is missing or terminating.
+/// A workspace of that region or one of its Secrets or grants must exist, but is missing or terminating.
 pub fn at_home(model: &Model, region: usize, state: &State) -> Result<(), Broken> {
     for (id, one) in model.whole().filter(|(_, one)| one.region == region) {
         let cluster = state.clusters().find(|(own, cluster)| own.as_str() == id && !cluster.deleting);
@@ -34,6 +35,10 @@ pub fn at_home(model: &Model, region: usize, state: &State) -> Result<(), Broken
         let get = |name: &str| state.get(&Key::new("secrets", cluster, "default", name).ok()?);
         if let Some(name) = one.secrets.iter().find(|name| get(name).is_none()) {
             return broken("kept", format!("the Secret {name} of workspace {id} is gone"));
+        }
+        let get = |name: &str| state.get(&Key::new(CLUSTER_ROLE_BINDINGS, cluster, "", name).ok()?);
+        if let Some((name, _)) = one.grants.iter().find(|(name, grant)| !grant.may_be_gone && get(name).is_none()) {
+            return broken("kept", format!("{name} of workspace {id} is gone, and nobody has revoked it"));
         }
     }
     Ok(())

@@ -60,7 +60,7 @@ fn reached(model: &Model, user: &str, id: &str, moment: Moment, may_be_inactive:
     let away = model.lost_regions.get(&one.region);
     let holds = |change| if away.is_some() { moment.outlives_copy(change) } else { moment.is_after(change) };
     let mut grants = one.grants.values().filter(|grant| grant.user == user);
-    let why = if grants.all(|grant| grant.is_sure && grant.revoked.is_some_and(holds)) {
+    let why = if grants.all(|grant| grant.is_sure && !grant.awaits_revocation && grant.revoked.is_some_and(holds)) {
         "has no grant"
     } else if !may_be_inactive && one.surely_inactive_since().is_some_and(holds) {
         "meets an inactive workspace"
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_revoked_user_is_found_soon_in_a_calm_and_at_the_age_of_the_copy_in_a_storm() {
         let seconds = Duration::from_secs;
-        let grant = Grant { user: "ann", is_sure: true, revoked: Some(seconds(10)) };
+        let grant = Grant { revoked: Some(seconds(10)), ..Grant::new("ann", true) };
         let one = Workspace { grants: [("g".to_owned(), grant)].into(), ..Workspace::default() };
         let model = Model { workspaces: [("w".to_owned(), one)].into(), ..Model::default() };
         let table = [

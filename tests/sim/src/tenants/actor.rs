@@ -14,6 +14,7 @@ use crate::invariants::refused::Moment;
 use crate::invariants::{Broken, kept};
 use crate::observer::Observer;
 use crate::tenants::model::{Grant, Id, Model, Workspace};
+use crate::tenants::standby::Standby;
 use crate::tenants::{Shared, USERS};
 use crate::wire::Lost;
 use crate::world::region_name;
@@ -25,7 +26,7 @@ const EXPORTS: &str = "apis/apis.kcp.io/v1alpha2/apiexports";
 const SCHEMAS: &str = "apis/apis.kcp.io/v1alpha1/apiresourceschemas";
 const DESCRIPTION: &str = "apis/core.kcp.io/v1alpha1/logicalclusters/cluster";
 /// Few, so that a name passes from one workspace to another.
-const NAMES: [&str; 4] = ["a", "b", "c", "d"];
+pub(super) const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const WHOLE_MAX: usize = 12;
 
 /// The one client of a run.
@@ -48,6 +49,10 @@ pub struct Actor {
     pub(super) people_dice: Dice,
     /// The last backup of each workspace in such a run, with its model of that moment.
     pub(super) archives: BTreeMap<Id, (State, Workspace)>,
+    /// The time of the last request that may have changed each workspace's place.
+    pub(super) touched: BTreeMap<Id, Duration>,
+    /// The first region's standby, in a run that has one.
+    pub(super) standby: Option<Standby>,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
     /// Paths that a move of unknown outcome named. That move could still hit a workspace that takes such a path.
@@ -82,6 +87,8 @@ impl Actor {
             observer,
             moves: None,
             archives: BTreeMap::new(),
+            touched: BTreeMap::new(),
+            standby: None,
             types,
             unsure_places,
             bulky,
@@ -93,7 +100,9 @@ impl Actor {
     pub async fn run(mut self) {
         while !self.concurrency[0].is_over() {
             tokio::time::sleep(Duration::from_millis(self.dice.between(1, 30))).await;
+            self.note_calm();
             self.act().await;
+            self.act_on_standby().await;
             if self.draws_move(60_000) {
                 self.move_to_region().await;
             }
@@ -179,8 +188,10 @@ impl Actor {
         let (parent, name) = self.free_place(one.rank)?;
         let rest = format!("{WORKSPACES}/{}", one.name);
         self.done("GET", (&one.parent, &rest), Value::Null).await.filter(|found| found["spec"]["cluster"] == id)?;
+        self.workspace(&id)?.holds_place = false;
         let outcome =
             self.send("POST", (&one.parent, &format!("{rest}/move")), json!({"parent": parent, "name": name})).await;
+        self.touched.insert(id.clone(), self.now());
         let moved = match &outcome {
             Outcome::Done(moved) => moved["spec"]["cluster"].as_str()?,
             Outcome::Unknown => &id,
@@ -188,6 +199,7 @@ impl Actor {
         };
         let moved = self.model.workspaces.get_mut(moved)?;
         moved.former_parents.insert(parent.clone());
+        moved.holds_place = false;
         if matches!(outcome, Outcome::Unknown) {
             moved.unsure_parents.insert(parent);
             self.unsure_places.insert((one.parent, one.name));
@@ -237,7 +249,7 @@ impl Actor {
         let outcome = self.send("POST", (&id, GRANTS), grant).await;
         let is_sure = matches!(outcome, Outcome::Done(_));
         if !matches!(outcome, Outcome::NotDone) {
-            self.workspace(&id)?.grants.insert(name, Grant { user, is_sure, revoked: None });
+            self.workspace(&id)?.grants.insert(name, Grant::new(user, is_sure));
         }
         is_sure.then_some(())
     }
@@ -252,6 +264,7 @@ impl Actor {
                 true => ("DELETE", Value::Null),
                 false => ("PATCH", json!({"subjects": [{"kind": "User", "name": "somebody-with-a-longer-name"}]})),
             };
+            self.workspace(&id)?.grants.get_mut(name)?.may_be_gone = true;
             self.done(method, (&id, &format!("{GRANTS}/{name}")), body).await?;
             let now = self.now();
             self.workspace(&id)?.grants.get_mut(name)?.revoked = Some(now);
@@ -299,6 +312,7 @@ impl Actor {
         self.shut_out.extend(users.into_iter().map(|user| (now, user, id.clone())));
         let one = self.workspace(&id)?;
         one.activity_is_unsure |= matches!(outcome, Outcome::Unknown);
+        one.awaits_deactivation &= !matches!(outcome, Outcome::Done(_));
         matches!(outcome, Outcome::Done(_)).then(|| one.inactive_since = value.map(|_| now))
     }
 
@@ -336,12 +350,22 @@ impl Actor {
         let parent = below.filter(|_| self.dice.happens(600_000)).map_or_else(|| "root".to_owned(), |(id, _)| id);
         let place = (parent, (*self.dice.pick(&NAMES)).to_owned());
         let is_taken = self.model.whole().any(|(_, one)| (&one.parent, &one.name) == (&place.0, &place.1));
-        (!is_taken && !self.unsure_places.contains(&place)).then_some(place)
+        (!is_taken && !self.unsure_places.contains(&place)).then_some(())?;
+
+        // The new claim may win against that of a lost workspace.
+        for (id, one) in
+            self.model.workspaces.iter_mut().filter(|(_, one)| (&one.parent, &one.name) == (&place.0, &place.1))
+        {
+            one.holds_place = false;
+            self.touched.insert(id.clone(), self.concurrency[0].wire.now());
+        }
+        Some(place)
     }
 
     pub(super) fn add(&mut self, id: &str, new: Workspace) {
         let (rank, former_parents) = (self.model.workspaces.len(), [new.parent.clone()].into());
         self.model.workspaces.insert(id.to_owned(), Workspace { rank, former_parents, ..new });
+        self.touched.insert(id.to_owned(), self.now());
         self.model.extend_open_orders();
     }
 

@@ -19,6 +19,10 @@ pub struct Model {
     pub lost_regions: BTreeMap<usize, Duration>,
     /// The FederationUsers whose creation was acknowledged, oldest first.
     pub people: Vec<Person>,
+    /// Every living region knows all changes that were acknowledged up to this time.
+    pub shared_until: Duration,
+    /// The time of the last restore, takeover or loss, until the regions have had the time to compare themselves.
+    pub unsettled_since: Option<Duration>,
 }
 
 /// One FederationUser.
@@ -68,6 +72,9 @@ pub struct Workspace {
     pub parent: Id,
     /// Its name in that parent.
     pub name: String,
+    /// Whether the regions have agreed on that place, and no request has named the workspace since. It must then keep
+    /// the place, whatever is restored.
+    pub holds_place: bool,
     /// All parents that it has ever had, or may have had.
     pub former_parents: BTreeSet<Id>,
     /// Possible parents from moves of unknown outcome.
@@ -92,6 +99,8 @@ pub struct Workspace {
     pub inactive_since: Option<Duration>,
     /// Whether a request that makes it active or inactive has an unknown outcome.
     pub activity_is_unsure: bool,
+    /// Whether it is active in the state that its region has begun from, which has yet to be compared.
+    pub awaits_deactivation: bool,
 }
 
 /// One ClusterRoleBinding to `cluster-admin`.
@@ -103,21 +112,49 @@ pub struct Grant {
     pub is_sure: bool,
     /// The time when its revocation was acknowledged.
     pub revoked: Option<Duration>,
+    /// Whether a revocation was ever requested, or the workspace has been without the grant. Otherwise it must exist.
+    pub may_be_gone: bool,
+    /// Whether the state that its region has begun from has it, and has yet to be compared.
+    pub awaits_revocation: bool,
+}
+
+impl Grant {
+    /// A grant that nobody has revoked.
+    #[must_use]
+    pub const fn new(user: &'static str, is_sure: bool) -> Self {
+        Self { user, is_sure, revoked: None, may_be_gone: !is_sure, awaits_revocation: false }
+    }
 }
 
 impl Workspace {
     /// Returns the time since which it has certainly been inactive.
     #[must_use]
     pub fn surely_inactive_since(&self) -> Option<Duration> {
-        self.inactive_since.filter(|_| !self.activity_is_unsure)
+        self.inactive_since.filter(|_| !self.activity_is_unsure && !self.awaits_deactivation)
     }
 
-    /// Brings back the grants of a backup, and revokes those that it lacks.
-    fn restore_grants(&mut self, saved: Option<&Self>, now: Duration) {
+    /// Brings back the grants of a backup, and revokes those that it lacks. A revocation up to `shared_until` holds.
+    fn restore_grants(&mut self, saved: Option<&Self>, now: Duration, shared_until: Duration) {
         for (name, grant) in &mut self.grants {
-            let is_back = saved.and_then(|saved| saved.grants.get(name)).is_some_and(|old| old.revoked.is_none());
-            grant.revoked = if is_back { None } else { grant.revoked.or(Some(now)) };
+            let old = saved.and_then(|saved| saved.grants.get(name)).filter(|old| old.revoked.is_none());
+            grant.may_be_gone |= old.is_none_or(|old| old.may_be_gone);
+            grant.awaits_revocation = old.is_some() && grant.revoked.is_some_and(|at| at < shared_until);
+            grant.revoked = match old {
+                Some(_) => grant.awaits_revocation.then_some(now),
+                None => grant.revoked.or(Some(now)),
+            };
         }
+    }
+
+    /// The same workspace, where no other region's knowledge can be relied on.
+    #[must_use]
+    pub fn without_witnesses(&self) -> Self {
+        let mut alone = Self { holds_place: false, awaits_deactivation: false, ..self.clone() };
+        alone.inactive_since = self.inactive_since.filter(|_| !self.awaits_deactivation);
+        for grant in alone.grants.values_mut().filter(|grant| grant.awaits_revocation) {
+            (grant.revoked, grant.awaits_revocation) = (None, false);
+        }
+        alone
     }
 
     fn parents(&self) -> impl Iterator<Item = &Id> {
@@ -165,31 +202,67 @@ impl Model {
     /// workspace may exist or not from now on.
     pub fn revive(&mut self, id: &str, saved: &Workspace, place: (Id, String), now: Duration, is_sure: bool) {
         let Some(one) = self.workspaces.get_mut(id) else { return };
-        one.restore_grants(Some(saved), now);
+        one.restore_grants(Some(saved), now, Duration::ZERO);
         (one.parent, one.name) = place;
         one.former_parents.insert(one.parent.clone());
         one.unsure_parents.clear();
+        (one.holds_place, one.awaits_deactivation) = (false, false);
         (one.secrets, one.provides) = (saved.secrets.clone(), saved.provides);
         one.inactive_since = saved.inactive_since.map(|_| now);
         (one.is_ordered, one.order_is_open, one.is_lost, one.is_revived) = (!is_sure, !is_sure, false, true);
         self.extend_open_orders();
     }
 
-    /// Records a region's restore from a backup taken when the model was `then`. Changes only what
-    /// `docs/operate/backup.md` documents.
+    /// Records that the regions have had the time to learn of all changes up to `until`.
+    pub fn share(&mut self, until: Duration) {
+        if self.unsettled_since.is_some_and(|since| since >= until) {
+            return;
+        }
+        self.shared_until = until;
+        if self.unsettled_since.take().is_some() {
+            for one in self.workspaces.values_mut() {
+                one.awaits_deactivation = false;
+                one.grants.values_mut().for_each(|grant| grant.awaits_revocation = false);
+            }
+        }
+    }
+
+    /// The same model, where no region's knowledge of another can be relied on.
+    #[must_use]
+    pub fn without_witnesses(&self) -> Self {
+        let workspaces = self.workspaces.iter().map(|(id, one)| (id.clone(), one.without_witnesses())).collect();
+        Self { workspaces, shared_until: Duration::ZERO, ..self.clone() }
+    }
+
+    /// Records that a region's state is lost. If the last such loss has not been compared yet, the two regions may
+    /// have been the only witnesses of each other.
+    pub fn strike(&mut self, now: Duration) {
+        if self.unsettled_since.is_some() {
+            *self = self.without_witnesses();
+        }
+        self.unsettled_since = Some(now);
+    }
+
+    /// Records that a region continues from the state that it had when the model was `then`. Changes only what
+    /// `docs/operate/backup.md` documents: what the other regions know of refusals and places stays.
     pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
+        let shared_until = self.shared_until;
         for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
             let before = then.workspaces.get(id).filter(|before| !before.is_lost);
-            one.restore_grants(before, now);
-            let Some(before) = before else {
-                // Its row comes from some region's copy, so any former parent is possible.
+            one.restore_grants(before, now, shared_until);
+            // Its row comes from the backup or from some region's copy, so any former parent is possible.
+            if before.is_none_or(|before| before.parent != one.parent) || !one.holds_place {
                 one.unsure_parents.extend(one.former_parents.iter().cloned());
+            }
+            let Some(before) = before else {
                 (one.is_lost, one.provides, one.inactive_since) = (true, false, None);
                 continue;
             };
-            (one.parent, one.name) = (before.parent.clone(), before.name.clone());
+
             (one.secrets, one.provides, one.is_lost) = (before.secrets.clone(), before.provides, false);
-            one.inactive_since = before.inactive_since.map(|_| now);
+            let stays_inactive = one.inactive_since.is_some_and(|since| since < shared_until);
+            one.awaits_deactivation = stays_inactive && before.inactive_since.is_none();
+            one.inactive_since = (stays_inactive || before.inactive_since.is_some()).then_some(now);
         }
         self.extend_open_orders();
     }

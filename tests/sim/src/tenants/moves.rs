@@ -8,6 +8,7 @@ use crate::client::moves::order;
 use crate::invariants::broken;
 use crate::tenants::actor::{Actor, Outcome};
 use crate::tenants::model::Workspace;
+use crate::tenants::standby::Standby;
 use crate::world::region_name;
 
 /// A move that is asked for again and again ends within this time of the last fault.
@@ -19,6 +20,13 @@ impl Actor {
         self.moves.as_mut().is_some_and(|dice| dice.happens(per_million))
     }
 
+    /// A move waits for every region and for a standby. The model does not know what becomes of a revocation whose
+    /// workspace leaves before its region is compared.
+    pub(super) fn may_change_homes(&self) -> bool {
+        let lags = matches!(self.standby, Some(Standby::Lags(..)));
+        self.model.lost_regions.is_empty() && !lags && self.model.unsettled_since.is_none()
+    }
+
     /// Asks for the home of a workspace.
     pub(super) async fn region_of(&mut self, id: &str) -> Option<usize> {
         let standing = self.done("GET", (id, "move"), Value::Null).await?;
@@ -27,7 +35,7 @@ impl Actor {
 
     /// Moves a workspace, and waits through all faults until it has arrived. So the model always knows its home.
     pub(super) async fn move_to_region(&mut self) -> Option<()> {
-        self.model.lost_regions.is_empty().then_some(())?;
+        self.may_change_homes().then_some(())?;
         let is_active = |one: &Workspace| one.inactive_since.is_none() && !one.activity_is_unsure;
         let (id, one) = self.pick(|one| one.may_move && !one.is_ordered && !one.is_lost && is_active(one))?;
         let to = Some(self.region()).filter(|to| *to != one.region)?;

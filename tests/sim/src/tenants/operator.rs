@@ -19,6 +19,7 @@ use hanse_tree::row::Row;
 use crate::clock::WALL_START_MS;
 use crate::invariants::{broken, kept};
 use crate::message::{Answer, Call, Forest};
+use crate::tenants::Disaster;
 use crate::tenants::actor::Actor;
 use crate::tenants::model::Workspace;
 use crate::world::group_of;
@@ -29,19 +30,21 @@ impl Actor {
         // An older backup is often kept, so that more has happened since.
         (self.backups[region].is_none() || self.dice.happens(400_000)).then_some(())?;
         let state = self.state(region).await.filter(|state| state.membership().roster().is_some())?;
-        self.backups[region] = Some((state, self.model.clone()));
+        self.backups[region] = Some((state, self.model.without_witnesses()));
         Some(())
     }
 
     pub(super) async fn restore_region(&mut self) -> Option<()> {
         let region = self.region();
-        let (state, then) = self.backups[region].clone()?;
+        // Its takeover is the disaster of a region with a standby.
+        let (state, then) = self.backups[region].clone().filter(|_| region > 0 || self.standby.is_none())?;
         self.formats[region] = state.format();
         for one in self.model.workspaces.values_mut() {
             one.order_is_open |= one.is_ordered && state.format() < format::WITH_ORDERS;
         }
         self.forget_people_of(region, &then.people);
-        self.strike(region, Some(state)).await;
+        self.strike(Disaster::Restore(region, Box::new(state))).await;
+        self.concurrency[region].daemons.truncate(1);
         let now = self.now();
         self.model.restore(region, &then, now);
         Some(())
@@ -52,7 +55,7 @@ impl Actor {
         (self.living_regions().len() == 3 && self.dice.happens(300_000)).then_some(())?;
         let region = *self.dice.pick(&[1, 2]);
         self.forget_people_of(region, &[]);
-        self.strike(region, None).await;
+        self.strike(Disaster::Loss(region)).await;
         let now = self.now();
         self.model.lost_regions.insert(region, now);
         Some(())
@@ -127,10 +130,12 @@ impl Actor {
         Some(state)
     }
 
-    async fn strike(&mut self, region: usize, backup: Option<State>) {
-        self.shared.notes().disaster = Some((region, backup));
+    /// Lets the run replace or lose the state of a region.
+    pub(super) async fn strike(&mut self, disaster: Disaster) {
+        self.shared.notes().disaster = Some(disaster);
         tokio::time::sleep(Duration::from_millis(5)).await;
-        self.concurrency[region].daemons.truncate(1);
+        let now = self.now();
+        self.model.strike(now);
     }
 
     pub(super) async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {

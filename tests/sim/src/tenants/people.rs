@@ -1,4 +1,5 @@
-//! Users of the federation: the actor adds them, removes them through any region, and tries their tokens.
+//! Users of the federation: the actor adds them, removes them through any region, rotates and tries their tokens, and
+//! applies their old manifests.
 
 use std::collections::BTreeSet;
 
@@ -22,6 +23,8 @@ impl Actor {
             0..4 => self.add_person().await,
             4..7 => self.remove_person().await,
             7..30 => self.try_token().await,
+            30..32 => self.rotate_token().await,
+            32..35 => self.apply_old_manifest().await,
             _ => None,
         };
         self.count(verb?);
@@ -65,6 +68,32 @@ impl Actor {
         let at = self.now();
         self.model.people.iter_mut().find(|one| uid == one.uid)?.removal.get_or_insert(Removal { at, holders });
         Some(verb)
+    }
+
+    /// The old token ends like that of a removed user.
+    async fn rotate_token(&mut self) -> Option<&'static str> {
+        let old = self.pick_person(Person::is_welcome)?;
+        let token = token(&old.name, &Sha256::digest(self.new_name("secret")).into());
+        let target = format!("/admin/rotate-user?name={}&token_hash={}", old.name, digits(&Sha256::digest(&token)));
+        let response = self.concurrency[0].ask("POST", target, &Value::Null).await;
+
+        let (at, stored) = (self.now(), self.model.people.iter_mut().find(|one| one.uid == old.uid)?);
+        let Ok((200, body)) = response else {
+            stored.is_unsure = true;
+            return None;
+        };
+        stored.removal = Some(Removal { at, holders: BTreeSet::from([0]) });
+        let uid = json_of(&body)["rotated"]["uid"].as_str()?.to_owned();
+        self.model.people.push(Person { token, uid, added: at, ..old });
+        Some("rotate a token")
+    }
+
+    /// As a pipeline does that still has a removed user. Whatever the response is, the token must stay void.
+    async fn apply_old_manifest(&mut self) -> Option<&'static str> {
+        let person = self.pick_person(|one| one.removal.is_some())?;
+        let spec = json!({"tokenHash": digits(&Sha256::digest(&person.token))});
+        self.send("POST", ("root", USERS), json!({"metadata": {"name": person.name}, "spec": spec})).await;
+        Some("apply the manifest of a removed user")
     }
 
     async fn send_removal(&mut self, name: &str) -> Outcome {

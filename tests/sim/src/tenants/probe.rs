@@ -1,12 +1,14 @@
 //! The reads that are compared with the model.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
 use crate::client::objects::json_of;
 use crate::invariants::owner::Owners;
-use crate::invariants::refused;
+use crate::invariants::{named, refused};
 use crate::tenants::USERS;
-use crate::tenants::actor::Actor;
+use crate::tenants::actor::{Actor, NAMES};
 use crate::tenants::model::{Id, Workspace};
 
 impl Actor {
@@ -55,8 +57,39 @@ impl Actor {
     /// Compares a region's state and tree with the model.
     pub(super) async fn audit(&mut self) -> Option<()> {
         let region = self.region();
-        self.forest(region).await?;
+        self.audit_places(region).await?;
         self.state(region).await.map(drop)
+    }
+
+    /// Checks that the workspaces hold their places in a region's tree, and notes the places that have become certain.
+    async fn audit_places(&mut self, region: usize) -> Option<()> {
+        self.note_calm();
+        let at = self.now();
+        let forest = self.forest(region).await?;
+        let is_settled = self.model.unsettled_since.is_none() && self.moment(at).is_calm_since(Duration::ZERO);
+        if !is_settled {
+            return Some(());
+        }
+
+        self.check(named::held(&self.model, region, &forest));
+        for (id, parent, name, is_deleted) in forest.nodes {
+            let is_shared = self.touched.get(&id).is_none_or(|at| *at < self.model.shared_until);
+            let Some((one, parent)) = self.model.workspaces.get_mut(&id).zip(parent) else { continue };
+            let is_away = self.model.lost_regions.contains_key(&one.region);
+            if is_shared && !is_deleted && !is_away && !one.holds_place && NAMES.contains(&&*name) {
+                (one.parent, one.name, one.holds_place) = (parent, name, true);
+            }
+        }
+        self.count("check who holds each path");
+        Some(())
+    }
+
+    /// Tells the model how far all regions know its changes.
+    pub(super) fn note_calm(&mut self) {
+        let now = self.now();
+        if self.moment(now).is_calm_since(Duration::ZERO) {
+            self.model.share(now - refused::SPREAD);
+        }
     }
 
     /// Whether all deletions have ended, and all regions have one tree. A region that is lost for good can prevent both.

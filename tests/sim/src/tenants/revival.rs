@@ -24,14 +24,14 @@ impl Actor {
             let Some(state) = self.latest(region) else { continue };
             self.formats[region] = self.formats[region].max(state.format());
             for (id, one) in self.model.whole().filter(|(_, one)| one.region == region) {
-                self.archives.insert(id.clone(), (state.clone(), one.clone()));
+                self.archives.insert(id.clone(), (state.clone(), one.without_witnesses()));
             }
         }
     }
 
     /// Restores a workspace whose deletion has ended. One with an open order could be deleted again at any time.
     pub(super) async fn revive(&mut self) -> Option<()> {
-        self.model.lost_regions.is_empty().then_some(())?;
+        self.may_change_homes().then_some(())?;
         let vacant = self.archives.keys().filter_map(|id| {
             let one = self.model.workspaces.get(id).filter(|one| one.is_ordered && !one.order_is_open)?;
             Some((self.tombstone(one.region, &ClusterId::new(id).ok()?)?, one.region, one.rank))
@@ -57,6 +57,7 @@ impl Actor {
         let is_sure = self.submit(region, vec![staging, revival]).await.is_some();
         let now = self.now();
         self.model.revive(id.as_str(), &saved, (parent, name), now, is_sure);
+        self.touched.insert(id.to_string(), now);
         is_sure.then(|| self.count("restore under its own id"))
     }
 

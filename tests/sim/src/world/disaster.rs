@@ -64,6 +64,29 @@ impl World {
         self.begin_anew(end, state, (Term(now_ms / 1000), LogIndex(1)), dice)
     }
 
+    /// Stops a machine until [`World::take_over_from`], and returns its disk. Does nothing to one that a fault has damaged.
+    pub fn set_aside(&mut self, end: End) -> Option<SimDisk> {
+        if self.damaged.contains(&end) || !self.machines[end].is_running() {
+            return None;
+        }
+        self.kill(end);
+        self.refusing.insert(end);
+        Some(self.disk(end).copy())
+    }
+
+    /// Loses the other machines of a region, and lets this one take over from a disk that [`World::set_aside`] has saved.
+    ///
+    /// # Errors
+    /// As for [`World::take_over`].
+    pub fn take_over_from(&mut self, end: End, disk: SimDisk, dice: &mut Dice) -> anyhow::Result<()> {
+        self.lose_region(self.region_of(end));
+        for set in [&mut self.damaged, &mut self.refusing, &mut self.forgetful] {
+            set.remove(&end);
+        }
+        self.machines[end].disk = disk;
+        self.take_over(end, dice).map(drop)
+    }
+
     /// Stops a machine, and restarts it as its region's only member from all that its disk holds. Like the product's
     /// forced recovery, it does not ask whether the voters still run.
     ///
