@@ -13,7 +13,7 @@ use hanse_base::id::ClusterId;
 
 use crate::key::Key;
 use crate::snapshot::SnapshotError;
-use crate::state::State;
+use crate::state::{ROOT, State};
 use crate::transit::{DOORS, PARCEL_PREFIX};
 use crate::txn::TXN_BYTES_MAX;
 use crate::workspace::WORKSPACES;
@@ -23,7 +23,7 @@ use crate::workspace::WORKSPACES;
 pub struct SavedCluster {
     /// Its id.
     pub id: ClusterId,
-    /// Its parent at the time of the backup.
+    /// Its parent at the time of the backup. `root` names itself.
     pub parent: ClusterId,
     /// Its name under that parent.
     pub name: String,
@@ -102,6 +102,12 @@ impl State {
         found
     }
 
+    /// Whether a logical cluster is at home here, or a whole parcel.
+    #[must_use]
+    pub fn has_objects_of(&self, id: &ClusterId) -> bool {
+        self.clusters.contains_key(id) || self.parcel_row(id).is_some()
+    }
+
     /// The number of objects in a backup of the logical cluster: all except its children's Workspace objects, which are
     /// projected from the tree.
     #[must_use]
@@ -112,7 +118,7 @@ impl State {
     /// Writes the logical clusters, whose order must be that of [`State::clusters_from`].
     ///
     /// # Errors
-    /// The write fails, or a logical cluster is neither at home here nor a parcel, or is `root`, which is not a workspace.
+    /// The write fails, or a logical cluster is neither at home here nor a parcel.
     pub fn write_clusters(&self, clusters: &[ClusterId], output: &mut dyn Write) -> io::Result<()> {
         output.write_all(MAGIC)?;
         output.write_all(&[v1::VERSION])?;
@@ -137,7 +143,9 @@ impl State {
 
     /// The record of a workspace that is at home here, or of a parcel.
     fn saved_cluster(&self, id: &ClusterId) -> Option<SavedCluster> {
-        let (parent, name, content) = if self.clusters.contains_key(id) {
+        let (parent, name, content) = if id.as_str() == ROOT {
+            self.has_objects_of(id).then(|| (id.clone(), ROOT.to_owned(), Bytes::from_static(b"{}")))?
+        } else if self.clusters.contains_key(id) {
             let node = self.tree.get(id)?;
             (node.parent.clone()?, node.name.to_string(), node.row.content.unpack())
         } else {

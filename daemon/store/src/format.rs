@@ -53,6 +53,10 @@ pub const WITH_CORE_CRDS: u8 = 7;
 pub const WITH_YIELDING: u8 = 8;
 /// The first format in which every daemon publishes the records of revocations.
 pub const WITH_REVOCATIONS: u8 = 8;
+/// The first format in which every daemon hides a [drill](crate::drill) from providers and clusters.
+pub const WITH_DRILLS: u8 = 8;
+/// The first format in which `root` is marked when it loses its objects, and can be restored.
+pub const WITH_LOST_ROOT: u8 = 8;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

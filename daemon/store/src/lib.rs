@@ -48,6 +48,7 @@ mod apply;
 pub mod backup;
 pub mod budget;
 pub mod deletion;
+pub mod drill;
 pub mod growth;
 pub mod handover;
 mod invariants;

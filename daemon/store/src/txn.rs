@@ -77,6 +77,7 @@ impl Txn {
             Operation::RaiseFormat { to, .. } => (*to).max(WITH_RAISING),
             Operation::Salvage(_) => format::WITH_SALVAGE,
             Operation::Adopt(_) | Operation::AcceptAdoption(_) => format::WITH_ADOPTION,
+            Operation::Revival(Revival::LoseRoot) => format::WITH_LOST_ROOT,
             Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
             Operation::Yield(_) => format::WITH_YIELDING,
             _ => format::FIRST,

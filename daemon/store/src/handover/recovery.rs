@@ -7,6 +7,7 @@ use hanse_base::id::{ClusterId, Epoch};
 use hanse_tree::row::{Custody, Row};
 
 use crate::apply::Steps;
+use crate::format;
 use crate::state::ROOT;
 use crate::transit::{Phase, Transit};
 use crate::txn::Refusal;
@@ -76,9 +77,10 @@ impl Steps<'_> {
         if row.deleted || row.heir().is_some() {
             return self.own(row.clone());
         }
+        let is_marked = id.as_str() != ROOT || self.state.format >= format::WITH_LOST_ROOT;
         let marked = |content: &[u8]| Row {
             version: row.version.saturating_add(1),
-            content: if id.as_str() == ROOT { row.content.clone() } else { lost(content, restored_ms).into() },
+            content: if is_marked { lost(content, restored_ms).into() } else { row.content.clone() },
             custody: row.custody.clone().map(|custody| self.arrived_now(&custody)),
             ..row.clone()
         };

@@ -5,6 +5,8 @@
 //! (`ownership`). The holder is the row's owner. To restore in another group, the holder first passes the id
 //! on: a tombstone by naming an heir in it, and a workspace without content by an ordinary move. No group can ask for
 //! that; an administrator of the holder orders it.
+//!
+//! `root` is served also while its content is lost, so its restore only adds the objects and removes the mark.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,6 +21,7 @@ use crate::format;
 use crate::state::{ROOT, State};
 use crate::transit::Phase;
 use crate::txn::{NewWorkspace, Refusal, bounded};
+use crate::workspace::lost;
 
 /// An operation on vacant ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +47,8 @@ pub enum Revival {
         /// The group whose keys have signed their tokens. Every region must read [`format::WITH_MOVES`] if it is set.
         signer: Option<GroupId>,
     },
+    /// Marks the content of `root` as lost, at its home. No effect if it has the mark.
+    LoseRoot,
 }
 
 impl State {
@@ -51,7 +56,10 @@ impl State {
     /// adoption.
     #[must_use]
     pub fn vacancy(&self, id: &ClusterId) -> Option<&GroupId> {
-        let node = self.tree.get(id).filter(|node| id.as_str() != ROOT && !self.is_removed(&node.owner))?;
+        if id.as_str() == ROOT && self.format < format::WITH_LOST_ROOT {
+            return None;
+        }
+        let node = self.tree.get(id).filter(|node| !self.is_removed(&node.owner))?;
         if node.row.deleted {
             return Some(node.row.heir().filter(|heir| !self.is_removed(heir)).unwrap_or(&node.owner));
         }
@@ -68,6 +76,7 @@ impl Steps<'_> {
         }
         match revival {
             Revival::Bequeath { ids, heir } => ids.iter().try_for_each(|id| self.bequeath(id, &heir)),
+            Revival::LoseRoot => self.lose_root(),
             Revival::Restore { stage, workspaces, kept, signer } => {
                 let kept: BTreeMap<ClusterId, Epoch> = kept.into_iter().collect();
                 let ids: BTreeSet<ClusterId> = workspaces.iter().map(|new| new.id.clone()).collect();
@@ -85,6 +94,22 @@ impl Steps<'_> {
                 staged.objects.into_iter().try_for_each(|(key, draft)| self.state.put_object(key, draft))
             }
         }
+    }
+
+    fn lose_root(&mut self) -> Result<(), Refusal> {
+        let id = ClusterId::new(ROOT).expect("a constant that follows the grammar");
+        if self.state.format < format::WITH_LOST_ROOT {
+            return Err(malformed("the group's format does not mark root as lost"));
+        }
+        if self.state.cluster(&id).is_none() {
+            return Err(Refusal::NotHome { cluster: id });
+        }
+        if self.state.is_content_lost(&id) {
+            return Ok(());
+        }
+
+        let row = self.row_at_home(&id)?;
+        self.own(Row { version: row.version.saturating_add(1), content: lost(b"{}", self.time_ms).into(), ..row })
     }
 
     fn bequeath(&mut self, id: &ClusterId, heir: &GroupId) -> Result<(), Refusal> {
@@ -111,6 +136,12 @@ impl Steps<'_> {
         if self.state.transit(&id).is_some_and(|transit| !matches!(transit.phase, Phase::Withdrawn(_))) {
             let why = format!("{id} is moving, or this region keeps a parcel of it (see `hanse status`)");
             return Err(Refusal::Forbidden { why });
+        }
+        if id.as_str() == ROOT {
+            // No other group can have served it meanwhile, so its epoch and custody stay.
+            self.state.cluster(&id).ok_or(Refusal::NotHome { cluster: id })?;
+            let version = node.row.version.saturating_add(1);
+            return self.own(Row { version, content: content.into(), ..Row::clone(&node.row) });
         }
         self.expect_parent(&parent)?;
         if self.state.tree.would_cycle(&id, &parent) {

@@ -101,3 +101,35 @@ fn a_parcel_is_saved_like_the_workspace_that_it_was() {
     assert_eq!(keys(&eu), before);
     assert_eq!(eu.state().saved_objects(&id("shop")), before.len() as u64);
 }
+
+#[test]
+fn root_is_lost_and_restored_only_at_its_home_and_keeps_its_epoch() {
+    let [mut eu, mut us, _] = federation();
+    let (root, loss) = (id("root"), || txn(vec![Operation::Revival(Revival::LoseRoot)]));
+    let restoration = || {
+        let (name, content) = ("root".to_owned(), content("restored", false));
+        let new = NewWorkspace { id: id("root"), parent: id("root"), name, reserved: false, content, objects: vec![] };
+        let (workspaces, kept) = (vec![new], vec![(id("root"), Epoch(1))]);
+        let objects = vec![(configmap("root", "a"), draft("saved"))];
+        txn(vec![
+            Operation::Stage(Stage { id: id("stage"), position: 0, objects }),
+            Operation::Revival(Revival::Restore { stage: id("stage"), workspaces, kept, signer: None }),
+        ])
+    };
+    for machine in [&mut eu, &mut us] {
+        let roster = machine.state().membership().roster().map_or(0, |roster| roster.version);
+        done(machine, txn(vec![Operation::RaiseFormat { to: hanse_store::format::WITH_LOST_ROOT, roster }]));
+    }
+    assert!(matches!(refused(&mut eu, restoration()), Refusal::NotHome { .. }), "it has its objects");
+    assert!(matches!(refused(&mut us, loss()), Refusal::NotHome { .. }));
+
+    done(&mut eu, loss());
+    deliver(&eu, &mut us);
+    assert!([&eu, &us].map(reloaded).iter().all(|machine| machine.state().is_content_lost(&root)));
+    assert!(matches!(refused(&mut us, restoration()), Refusal::NotHome { .. }));
+
+    done(&mut eu, restoration());
+    deliver(&eu, &mut us);
+    assert_eq!((us.state().is_content_lost(&root), us.state().epoch(&root)), (false, Epoch(1)));
+    assert!(data(&reloaded(&eu), &configmap("root", "a")).is_some());
+}
