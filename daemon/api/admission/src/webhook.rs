@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use hanse_schema::cause::quote;
 use hanse_schema::kind::Kind;
+use hanse_store::drill::is_drill;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -103,6 +104,9 @@ impl Webhooks {
         let Some(cluster) = attributes.context.cluster else {
             return Err(CallError::Refused(ApiError::MethodNotServed));
         };
+        if is_drill(cluster.as_str()) {
+            return Err(failed("the workspace is a drill, which calls no webhook".to_owned()));
+        }
         let body = review::question(version, &uid, attributes, matched, shown);
         reserve_call(body.len()).map_err(CallError::Refused)?;
         let (endpoint, cluster) = (Arc::clone(endpoint), cluster.clone());

@@ -80,6 +80,12 @@ impl AddressRules {
         Self { allowed, denied }
     }
 
+    /// Rules that allow no address.
+    #[must_use]
+    pub fn closed() -> Self {
+        Self::new(Vec::new(), vec![Network::v4(0, 0, 0, 0, 0), Network::v6([0; 8], 0)])
+    }
+
     /// Also allows this machine's own addresses: for tests, and for a federation on one machine.
     #[must_use]
     pub fn with_loopback(mut self) -> Self {

@@ -176,7 +176,7 @@ pub(super) fn awaiting_provider(changes: &Changes<'_>, binding: &Binding) -> Vec
 }
 
 /// Whether the server removes this finalizer itself. It may wait for the binding before it does.
-fn is_of_server(finalizer: &str) -> bool {
+pub fn is_of_server(finalizer: &str) -> bool {
     [FINALIZER_FOREGROUND, FINALIZER_ORPHAN].contains(&finalizer)
         || ["apis.kcp.io/", "core.kcp.io/", "kcp.io/"].iter().any(|domain| finalizer.starts_with(domain))
 }

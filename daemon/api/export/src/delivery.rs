@@ -14,6 +14,7 @@ pub(crate) mod write;
 use hanse_base::id::ClusterId;
 use hanse_delivery::errand::{Errand, Purpose};
 use hanse_delivery::plan::Plan;
+use hanse_store::drill::is_drill;
 use hanse_store::state::State;
 
 use crate::offer::Offer;
@@ -39,7 +40,10 @@ impl Delivery {
     ///
     /// # Errors
     /// A message for the consumer.
-    pub fn destination(&self) -> Result<(&str, ClusterId), String> {
+    pub fn destination(&self, consumer: &ClusterId) -> Result<(&str, ClusterId), String> {
+        if is_drill(consumer.as_str()) {
+            return Err("the workspace is a drill, which no cluster sees".to_owned());
+        }
         let name = self.cluster.as_deref();
         let mount = name.and_then(|name| ClusterId::new(&self.plan.clusters.get(name)?.mount).ok());
         name.zip(mount).ok_or_else(|| binding::without_cluster(&self.plan, name))

@@ -90,6 +90,11 @@ impl Converter {
             ApiError::Unknown(format!("conversion webhook for {version}, Kind={kind} failed: {why}"))
         };
         let cluster = self.cluster.clone().ok_or_else(|| failed("there is no logical cluster".to_owned()))?;
+        if hanse_store::drill::is_drill(cluster.as_str()) {
+            return Err(failed(
+                "the workspace is a drill, which calls no webhook: ask for the stored version".to_owned(),
+            ));
+        }
         let version = webhook.review_versions.iter().find(|version| matches!(version.as_str(), "v1" | "v1beta1"));
         let version = version.ok_or_else(|| failed("no supported conversion review versions".to_owned()))?;
         let endpoint = Endpoint::of(&webhook.client_config).map_err(|error| failed(error.to_string()))?;

@@ -11,6 +11,7 @@ use hanse_base::random::Random;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
 use hanse_schema::workspace_mark::URL_MOUNT as MARK;
+use hanse_store::drill::is_drill;
 use hanse_store::key::Key;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition, Txn};
@@ -69,6 +70,9 @@ pub(crate) fn is_copy(mount: &Value) -> bool {
 /// The destination of a workspace, or why it has none now. `None` if it is no mount of this form.
 pub fn destination(state: &State, cluster: &ClusterId) -> Option<Result<Destination, String>> {
     let (parent, _) = marked(state, cluster)?;
+    if is_drill(cluster.as_str()) {
+        return Some(Err("it is a drill, which leads to no cluster".to_owned()));
+    }
     let mount = object::get(state, MOUNTS, &parent, cluster.as_str()).filter(is_copy).unwrap_or_default();
     let status = &mount["status"];
     if status["phase"] != "Ready" {

@@ -11,6 +11,7 @@ pub(crate) mod authenticated_request;
 pub(crate) mod authorization;
 mod consumers;
 mod documents;
+mod drill;
 mod forwarding;
 mod inactive;
 mod ledger;
@@ -79,6 +80,7 @@ pub(crate) async fn route(
     mut authenticated: AuthenticatedRequest<'_>,
     permit: Permit,
 ) -> Result<Response, ApiError> {
+    drill::check(&**services.federation.local(), &permit, &authenticated)?;
     if let RouteTarget::Here(located) = permit.target() {
         inactive::check(&**services.federation.local(), &located.cluster, &authenticated)?;
     }

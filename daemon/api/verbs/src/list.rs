@@ -151,7 +151,7 @@ impl<T> ListRequest<'_, T> {
         let total = match token {
             // The previous page gives the remaining count, unless the list continues at a different revision.
             Some(token) => token.remaining.filter(|_| token.revision.is_some()),
-            None if self.selection.is_everything() => state.count_at(self.scope, revision),
+            None if self.selection.is_everything_in(state) => state.count_at(self.scope, revision),
             None => None,
         };
         let remaining = total.and_then(|total| total.checked_sub(found.len() as u64)).filter(|_| more);

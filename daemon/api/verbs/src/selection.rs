@@ -8,6 +8,7 @@ use hanse_base::id::ClusterId;
 use hanse_base::mutant::Mutant;
 use hanse_schema::kind::Kind;
 use hanse_schema::selector::{field, label};
+use hanse_store::drill::is_drill;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -36,6 +37,8 @@ pub struct Selection {
     reach: Option<Arc<Reach>>,
     /// The inactive logical clusters, which are hidden from the provider.
     inactive: BTreeSet<ClusterId>,
+    /// Whether the request reads across logical clusters, and so must not see drills.
+    hides_drills: bool,
     _memory: Held,
 }
 
@@ -73,7 +76,7 @@ impl Selection {
         } else {
             Needs::Json
         };
-        Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new(), _memory })
+        Ok(Self { labels, fields, needs, reach: None, inactive: BTreeSet::new(), hides_drills: false, _memory })
     }
 
     /// Excludes the objects that a provider's claim does not cover.
@@ -82,14 +85,25 @@ impl Selection {
         Self { reach: claim.and_then(|claim| claim.reach.clone()), ..self }
     }
 
-    /// Excludes the inactive logical clusters, for a provider that reads across all consumers.
+    /// Excludes the inactive logical clusters, for a provider that reads across all consumers. Excludes drills for
+    /// anybody who reads across logical clusters.
     pub(crate) fn of_active(self, call: &Context<'_>, state: &State) -> Self {
         let applies = is_across_consumers(call) && !Mutant::InactiveConsumes.lives();
-        Self { inactive: state.inactive_clusters().take_while(|_| applies).cloned().collect(), ..self }
+        let inactive = state.inactive_clusters().take_while(|_| applies).cloned().collect();
+        Self { inactive, hides_drills: call.cluster.is_none(), ..self }
     }
 
     /// Whether the selection matches all objects.
     pub(crate) fn is_everything(&self) -> bool {
+        self.is_unrestricted() && !self.hides_drills
+    }
+
+    /// Whether the selection matches all objects that a state has.
+    pub(crate) fn is_everything_in(&self, state: &State) -> bool {
+        self.is_unrestricted() && !(self.hides_drills && state.has_drills())
+    }
+
+    fn is_unrestricted(&self) -> bool {
         self.labels.is_empty() && self.needs == Needs::Nothing && self.reach.is_none() && self.inactive.is_empty()
     }
 
@@ -140,6 +154,7 @@ impl Selection {
         (self.labels.is_empty() || self.labels.matches_with(|key| object.label(key)))
             && self.reach.as_ref().is_none_or(|reach| reach.opens(key, object))
             && (self.inactive.is_empty() || !self.inactive.contains(key.cluster_str()))
+            && !(self.hides_drills && is_drill(key.cluster_str()))
     }
 
     fn wants_fields(&self, key: &Key, object: &Object) -> bool {

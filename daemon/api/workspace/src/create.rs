@@ -5,6 +5,7 @@ use hanse_base::id::{ClusterId, GroupId};
 use hanse_schema::decode::FieldValidation;
 use hanse_schema::decode::object::redecode;
 use hanse_schema::{default, metadata};
+use hanse_store::drill;
 use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Refusal, Txn};
 use http::StatusCode;
@@ -97,6 +98,7 @@ async fn place(call: &Call<'_>, sender: &Sender<'_>, new: CreateRequest<'_>) -> 
         Purpose::CreateWorkspace { id } => id.clone(),
         Purpose::Plain | Purpose::WriteWorkspace { .. } => new_id(call.services)?,
     };
+    let id = if call.cluster.is_some_and(|parent| drill::is_drill(parent.as_str())) { drill::marked(id) } else { id };
     match placed(call, sender, &desired.object)? {
         Some(group) if !options.dry_run => {
             write_rules::may_change(call, &desired.object, None)?;
@@ -210,6 +212,10 @@ pub(super) async fn make(
 ) -> Result<Bytes, ApiError> {
     let (bindings, are_bound) = defaults::first(call, id, &inherited.exports).await?;
     content::await_controllers(&mut object, inherited);
+    if drill::is_drill(id.as_str()) {
+        // The initializers and terminators of its type would never see it.
+        object["status"] = Value::Object(Default::default());
+    }
     if !are_bound {
         object["status"]["initializers"] = pending(&object, &INITIALIZING).chain([defaults::INITIALIZER]).collect();
     }

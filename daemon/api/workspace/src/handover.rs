@@ -173,7 +173,8 @@ impl Move<'_> {
     async fn step(&self, state: Arc<State>, copies: &Semaphore) -> Result<(), Halt> {
         let Transit { epoch, peer, phase, .. } = &self.transit;
         let (is_removed, is_superseded) = (state.is_removed(peer), state.epoch(self.id) > *epoch);
-        if *phase == Phase::Left && is_superseded && stay::needs_parcel(&state, self.id) {
+        // A removed region publishes nothing, and its workspace is adopted only when the parcel is gone.
+        if *phase == Phase::Left && is_superseded && !is_removed && stay::needs_parcel(&state, self.id) {
             return Err(Halt::Wait("the publications of the new home have not been copied".to_owned()));
         }
         // A target that has lost the objects must not make the source drop its own. Any parcel has one, its label.

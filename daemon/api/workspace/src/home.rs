@@ -25,7 +25,7 @@ use hanse_api_http::body::Response;
 use hanse_api_http::federation::envelope::forwarded_response;
 use hanse_api_http::federation::locate::{home_id, root, unburied};
 use hanse_api_http::request::Verb;
-use hanse_api_http::status::ApiError;
+use hanse_api_http::status::{ApiError, Denial};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_kinds::shard::{self, Capacity};
 use hanse_api_kinds::stored_object::{self, parsed};
@@ -82,6 +82,9 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
         }
         state = call.home.read_linearizable().await?;
     }
+    if state.is_content_lost(&id) {
+        return Err(lost(&state, &id));
+    }
     let not_ready = || ApiError::TooManyRequests("the home workspace is not ready, please try again".to_owned());
     let mut object = parsed(&projected(&state, &id).ok_or_else(not_ready)?)?;
     if object["status"]["phase"] != "Ready" {
@@ -91,6 +94,17 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
     object["spec"]["URL"] = format!("{}/clusters/{id}", call.services.url).into();
     stored_object::annotate_cluster(&mut object, &id);
     form.object(StatusCode::OK, &object.to_string().into())
+}
+
+/// The refusal for a home that has lost its objects. No retry helps.
+fn lost(state: &State, id: &ClusterId) -> ApiError {
+    let path = state.tree().path(id).unwrap_or_else(|| id.to_string());
+    let message = format!(
+        "your home workspace has lost its objects, because its region was removed or restored: ask an administrator of \
+         the federation to restore it (`hanse restore workspace --from FILE --to {path}`), or to delete it (`hanse ws \
+         delete {path}`), after which you get a new one"
+    );
+    ApiError::Denied(Box::new(Denial { code: 409, reason: "ContentLost".to_owned(), message, details: None }))
 }
 
 /// The other region that the user came by, if a new home can move there.

@@ -5,6 +5,7 @@
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
+use hanse_store::drill::is_drill;
 use hanse_store::state::ROOT;
 use hanse_store::txn::{Operation, Precondition};
 use http::StatusCode;
@@ -66,6 +67,12 @@ pub(crate) async fn relocate(call: &Call<'_>, sender: &Sender<'_>, body: &Bytes)
             return elsewhere(call, sender, &form, &key, &row, outbound).await;
         }
         expect_row(call, &key, &row)?;
+        if is_drill(parent.as_str()) && !is_drill(row.id.as_str()) {
+            return Err(ApiError::forbidden(
+                call.subject(name),
+                "only drills stand below a drill: take another parent",
+            ));
+        }
         let stored = state.get(&key).ok_or_else(|| ApiError::NotFound(call.subject(name)))?;
         let old = parsed(&stored.bytes())?;
         let (before, deleting) = (content::of_row(&old), stored.deleting());
@@ -133,7 +140,7 @@ async fn admitted(
         let (state, of_type) = (call.home.read_local(), metadata::annotation(&old, TYPE_CLUSTER).unwrap_or(ROOT));
         by_id["spec"]["type"]["path"] = of_type.into();
         // An orphan's type may have been deleted with its parent.
-        if state.resolve(of_type).is_none_or(|cluster| state.is_content_lost(&cluster)) {
+        if of_type != ROOT && state.resolve(of_type).is_none_or(|cluster| state.is_content_lost(&cluster)) {
             by_id["spec"]["type"] = json!({"name": "universal", "path": ROOT});
         }
         types::resolve(call, place.0, &by_id).await?;

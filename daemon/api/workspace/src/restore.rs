@@ -7,6 +7,8 @@
 //! The objects inside the workspace do not pass admission again. Their logical cluster has no policies before the
 //! commit, and a rule that is newer than an object must not make a backup unrestorable.
 
+mod drill;
+pub mod effects;
 pub mod grants;
 pub mod identities;
 pub mod signer;
@@ -21,8 +23,10 @@ use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::text;
 use hanse_store::backup::SavedCluster;
+use hanse_store::drill::{is_drill, marked};
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, take_over};
+use hanse_store::state::ROOT;
 use hanse_store::txn::NewWorkspace;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -45,7 +49,7 @@ pub struct Target {
     pub id: ClusterId,
     /// The new parent.
     pub parent: ClusterId,
-    /// The parent's path.
+    /// The parent's path; empty if the destination is `root`.
     pub parent_path: String,
     /// The workspace's name in the parent.
     pub name: String,
@@ -149,11 +153,13 @@ impl Plan {
             } else {
                 let above = new.get(&cluster.parent).ok_or(PlanError::Tree)?;
                 let id = derived_id(&[b"cluster", target.id.as_str().as_bytes(), cluster.id.as_str().as_bytes()]);
-                (id, &above.id, &above.path, &cluster.name)
+                let is_drill = is_drill(above.id.as_str()) || is_drill(cluster.id.as_str());
+                (if is_drill { marked(id) } else { id }, &above.id, &above.path, &cluster.name)
             };
             let is_kept = renewal.kept.contains(&cluster.id);
             let id = if is_kept { cluster.id.clone() } else { id };
-            let place = Place { id, parent: parent.clone(), name: name.clone(), path: format!("{above}:{name}") };
+            let path = if above.is_empty() { name.clone() } else { format!("{above}:{name}") };
+            let place = Place { id, parent: parent.clone(), name: name.clone(), path };
             if new.insert(cluster.id.clone(), place).is_some() {
                 return Err(PlanError::Tree);
             }
@@ -186,9 +192,12 @@ impl Plan {
             // The storage name of a bound resource has its export's identity, and its provider's id.
             if let [name, identity, provider] = key.resource().split(':').collect::<Vec<_>>()[..] {
                 let identity = self.renewal.identities.get(identity).map_or(identity, String::as_str);
-                let provider = self.new.get(provider).map_or(provider, |place| place.id.as_str());
+                let provider = self.new_id(provider);
                 resource = format!("{name}:{identity}:{provider}");
             }
+        }
+        if is_drill(place.id.as_str()) {
+            drill::release(key.resource(), &mut object);
         }
         stored_object::annotate_cluster(&mut object, &place.id);
         if *key == logical_cluster::key(&key.cluster()).ok_or_else(wrong)? {
@@ -198,6 +207,13 @@ impl Plan {
         // CRDs are restored first, so an instance gets a newer revision even if it follows an earlier schema.
         take_over(&mut object);
         Ok((key, Draft::of(&object).ok_or_else(wrong)?))
+    }
+
+    /// The path of the copy of a logical cluster. `None` if that keeps its id, or becomes a drill.
+    #[must_use]
+    pub fn path_of_live_copy(&self, original: &ClusterId) -> Option<String> {
+        let place = self.new.get(original).filter(|place| place.id != *original && !is_drill(place.id.as_str()))?;
+        Some(place.path.clone())
     }
 
     /// Makes an object of the copy `id` independent of the original.
@@ -223,9 +239,19 @@ impl Plan {
 
     /// Sets a path that has led to the logical cluster `old`, if that is in the backup.
     fn repath(&self, path: Option<&mut Value>, old: &str) {
-        if let Some((path, place)) = path.filter(|path| !text(path).is_empty()).zip(self.new.get(old)) {
+        if let Some((path, place)) = path.filter(|path| !text(path).is_empty()).zip(self.place_of(old)) {
             *path = place.path.as_str().into();
         }
+    }
+
+    /// The place of a logical cluster that an object refers to. References to `root` stay also in a drill of `root`:
+    /// its id is a common word, and begins every path.
+    fn place_of(&self, id: &str) -> Option<&Place> {
+        self.new.get(id).filter(|_| id != ROOT)
+    }
+
+    fn new_id<'a>(&'a self, id: &'a str) -> &'a str {
+        self.place_of(id).map_or(id, |place| place.id.as_str())
     }
 
     /// The workspaces, without their objects. The first is the requested one, whose name is not reserved yet.
@@ -252,6 +278,9 @@ impl Plan {
         if !object.is_object() {
             object = json!({});
         }
+        if !object["metadata"].is_object() {
+            object["metadata"] = json!({});
+        }
         let (is_kept, mut from) = (*id == cluster.id, format!("{} {}", cluster.id, cluster.name));
         if is_kept {
             from = format!("{from} {}", self.renewal.mark);
@@ -259,6 +288,9 @@ impl Plan {
             let of_type = metadata::annotation(&object, TYPE_CLUSTER).unwrap_or_default().to_owned();
             self.repath(object.pointer_mut("/spec/type/path"), &of_type);
             self.renew(&mut object);
+            if cluster.id.as_str() == ROOT {
+                object = json!({"metadata": {}, "spec": {"type": {"name": "universal", "path": ROOT}}});
+            }
         }
         let uid = uid_of(&cluster.content).unwrap_or_else(|| cluster.id.as_str().into());
         if let Some(metadata) = metadata::of_mut(&mut object) {
@@ -301,7 +333,7 @@ impl Plan {
             Value::String(text) => {
                 if self.uids.contains(text.as_str()) {
                     *text = self.uid(text);
-                } else if let Some(place) = self.new.get(text.as_str()) {
+                } else if let Some(place) = self.place_of(text) {
                     *text = place.id.as_str().to_owned();
                 } else if let Some(new) = self.renewal.identities.get(text.as_str()) {
                     text.clone_from(new);
@@ -326,7 +358,7 @@ impl Plan {
         let after = |prefix: &&str| Some(name.find(*prefix)? + prefix.len());
         let (before, rest) = name.split_at(BEFORE_ID.iter().find_map(after).unwrap_or_default());
         let (id, rest) = rest.split_at(rest.find([':', ',', ';']).unwrap_or(rest.len()));
-        format!("{before}{}{rest}", self.new.get(id).map_or(id, |place| place.id.as_str()))
+        format!("{before}{}{rest}", self.new_id(id))
     }
 
     fn uid(&self, old: &str) -> String {

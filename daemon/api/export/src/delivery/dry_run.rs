@@ -83,7 +83,7 @@ pub(super) async fn ask(
     purpose: Purpose,
     body: Bytes,
 ) -> Result<Verdict, String> {
-    let ((cluster, mount), errand) = (delivery.destination()?, delivery.errand(consumer, purpose));
+    let ((cluster, mount), errand) = (delivery.destination(consumer)?, delivery.errand(consumer, purpose));
     let away = || format!("cluster {cluster} is out of reach");
     let exchange = async {
         let request = http::Request::post("/").body(body).ok()?;

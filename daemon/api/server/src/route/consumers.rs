@@ -13,6 +13,7 @@ use hanse_schema::export::decision::ClaimStates;
 use hanse_schema::export::{BINDINGS, GROUP, condition, shown_name};
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
+use hanse_store::drill::is_drill;
 use hanse_store::state::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -167,7 +168,8 @@ async fn local_part(services: &Services, export: &str, paging: &Paging<'_>, only
     let (label, all, mut part, mut page) = (hashed(export), scope(BINDINGS, None), Part::default(), BTreeMap::new());
     for (key, object) in state.list(&all, None) {
         consume_budget().await;
-        if object.label(EXPORT_LABEL) != Some(&label) || inactive::is_offline(&state, &key.cluster()) {
+        let is_hidden = || is_drill(key.cluster_str()) || inactive::is_offline(&state, &key.cluster());
+        if object.label(EXPORT_LABEL) != Some(&label) || is_hidden() {
             continue;
         }
         let consumer = Consumer::of(&parsed(&object.bytes())?, key.cluster(), state.group());

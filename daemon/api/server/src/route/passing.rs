@@ -35,7 +35,7 @@ pub(super) async fn pass(
     let mut sent = sent.ok_or_else(|| ApiError::BadRequest("the URL is too long, or holds `..`".to_owned()))?;
     *sent.headers_mut() = http::HeaderMap::clone(headers);
     let permit = services.concurrency.take(consumer, &user.name)?;
-    let (cluster, mount) = delivery.destination().map_err(ApiError::OutOfReach)?;
+    let (cluster, mount) = delivery.destination(consumer).map_err(ApiError::OutOfReach)?;
     let errand = delivery.errand(consumer, purpose);
     let mut response = match relay::send(&services.tunnels, &*services.federation, &mount, &errand, sent).await {
         Ok(response) => response,

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hanse_store::key::Key;
 
 use crate::route::authorization::is_for_home;
 use crate::route::{agent, inactive};
@@ -76,6 +77,13 @@ pub(crate) async fn of_workspace(
         let invited =
             agent::proved(services, &state, &located.cluster, request, &ClientCredentials::Token(token.clone()))?;
         return Ok(Arc::new(agent::user(&invited)));
+    }
+    // The parent decides about a move, so its own issuers count.
+    if matches!(request.kind, RequestKind::Move(_))
+        && let Some(parent) = state.workspace_key(&located.cluster).map(Key::cluster)
+        && let Some(user) = services.workspace_user(&parent, token.expose()).await
+    {
+        return Ok(Arc::new(user));
     }
     services.workspace_user(&located.cluster, token.expose()).await.map(Arc::new).ok_or(ApiError::Unauthorized)
 }

@@ -83,6 +83,11 @@ async fn its_users_count_in_the_workspaces_of_its_type_and_nowhere_else() {
     assert_eq!(json!([tree["total"], tree["items"][0]["path"]]), json!([1, "root:acme:shop:open"]));
     us.by(&token, &format!("POST {own}{WORKSPACES}"), &named("child")).await.expect(201);
     us.by(&token, &format!("POST {own}{WORKSPACES}/child/move"), &json!({"parent": "root:acme"})).await.expect(403);
+    // The child has another type, and the parent decides about its move.
+    let (moving, wish) = (format!("POST {own}:child/move?dryRun=All"), json!({"region": "us"}));
+    us.by(&token, &moving, &wish).await.expect(200);
+    us.by(&sign("eve", "guests"), &moving, &wish).await.expect(403);
+    us.get_by(&token, &format!("{own}:child{MAPS}")).await.expect(401);
 
     eu.link.cut.store(true, Relaxed);
     us.get_by(&token, &maps).await.expect(200);

@@ -10,13 +10,16 @@ use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
+use hanse_store::published::{ISSUERS, USERS};
 use hanse_store::state::State;
 use serde_json::Value;
 
 const ROLE_BINDINGS: &str = "rolebindings.rbac.authorization.k8s.io";
 const SECRETS: &str = "secrets";
 /// The resources that grant access, each with its name in messages.
-const KINDS: [(&str, &str); 6] = [
+const KINDS: [(&str, &str); 8] = [
+    (USERS, "FederationUser"),
+    (ISSUERS, "FederationIssuer"),
     (CLUSTER_ROLE_BINDINGS, "ClusterRoleBinding"),
     (ROLE_BINDINGS, "RoleBinding"),
     (SERVICE_ACCOUNTS, "ServiceAccount"),
@@ -108,6 +111,13 @@ fn granted(resource: &str, bytes: &[u8]) -> BTreeSet<String> {
     match resource {
         SECRETS if !is_account_token(&object) => BTreeSet::new(),
         SECRETS | SERVICE_ACCOUNTS => BTreeSet::from([metadata::uid(&object).to_owned()]),
+        // Each group is a grant of its own. A change of any other field may have ended a credential.
+        USERS | ISSUERS => {
+            let fields = object["spec"].as_object().into_iter().flatten().filter(|(field, _)| *field != "groups");
+            let groups = items(&object["spec"]["groups"]).iter().map(Value::to_string);
+            let uid = metadata::uid(&object).to_owned();
+            fields.map(|(field, value)| format!("{field} {value}")).chain(groups).chain([uid]).collect()
+        }
         AGENTS => BTreeSet::from([text(&object["status"]["keyHash"]).to_owned()]),
         BINDINGS => {
             let claims = items(&object["spec"]["permissionClaims"]).iter();
