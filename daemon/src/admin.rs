@@ -14,6 +14,7 @@ pub(crate) mod files;
 pub(crate) mod frames;
 pub(crate) mod metrics;
 pub(crate) mod overview;
+mod recovery;
 pub(crate) mod remote;
 pub(crate) mod restore_workspace;
 pub(crate) mod site_metrics;

@@ -47,6 +47,8 @@ pub(crate) struct Config {
     /// The newest format that the daemon reads. No configuration key sets it; the simulation lowers it to emulate an
     /// older version.
     pub(crate) reads_format: u8,
+    /// Whether the daemon's data is a drill. No configuration key sets it: see [`crate::replica::drill`].
+    pub(crate) is_drill: bool,
     /// The home region of the logical cluster `root`.
     pub(crate) founder: RegionName,
     /// Raft's log and snapshots.

@@ -5,6 +5,7 @@
 //! disks and the service manager belong to the process: see [`crate::run`].
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_egress::HttpsEgress;
@@ -43,7 +44,7 @@ use crate::keys::credentials::CredentialsState;
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::keys::signer;
-use crate::members::format::{FormatRaiser, allowed};
+use crate::members::format::{self, FormatRaiser};
 use crate::members::reconciler::MembershipReconciler;
 use crate::members::site_keeper::SiteKeeper;
 use crate::peers::directory::Directories;
@@ -137,7 +138,7 @@ impl Node {
     /// Builds all components.
     pub(crate) fn new(dependencies: Dependencies) -> Self {
         let Dependencies { config, clock, random, group, home, links, authenticator, root_ca, .. } = dependencies;
-        let fence = fence(&config, &group, home, &clock, dependencies.trust);
+        let fence = fence(&config, &group, home, &links, &clock, dependencies.trust);
         fence.load(dependencies.notice);
         let (home, hold) = held(&fence);
         let forwarding = Forwarding::new(Arc::clone(&links), Arc::clone(&config), fence);
@@ -266,7 +267,7 @@ impl Node {
             forwarding: self.forwarding.clone(),
             api: Arc::clone(&self.api),
             clock: Arc::clone(&self.clock),
-            allowed_format: allowed(&self.config),
+            allowed_format: format::allowed(&self.config),
         });
         if check.must_hold() {
             self.api.hold(true);
@@ -305,6 +306,7 @@ impl Node {
     fn start_reconcilers(&self, work: &mut JoinSet<()>, runner: &Runner) {
         let bootstrap = Arc::new(Bootstrap {
             issuer: self.api.authenticator().issuer().cloned(),
+            format_allowed: format::allowed(&self.config),
             config: Arc::clone(&self.config),
             home: Arc::clone(&self.home),
             root_ca: self.root_ca.as_deref().unwrap_or_default().to_owned(),
@@ -358,12 +360,21 @@ impl Node {
     }
 }
 
-fn fence(config: &Arc<Config>, group: &Group, home: Arc<dyn Home>, clock: &Arc<dyn Clock>, trust: Trust) -> Arc<Fence> {
+fn fence(
+    config: &Arc<Config>,
+    group: &Group,
+    home: Arc<dyn Home>,
+    links: &Arc<dyn Transport>,
+    clock: &Arc<dyn Clock>,
+    trust: Trust,
+) -> Arc<Fence> {
     Arc::new(Fence {
         config: Arc::clone(config),
         group: group.clone(),
         home,
         directories: Directories::new(config),
+        links: Arc::clone(links),
+        is_removed: AtomicBool::new(false),
         clock: Arc::clone(clock),
         trust,
         is_serving: watch::Sender::new(true),

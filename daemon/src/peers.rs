@@ -12,6 +12,7 @@
 //! [`fence`], [`notice_exchange`].
 
 pub(crate) mod directory;
+mod displacement;
 pub(crate) mod federation_impl;
 pub(crate) mod fence;
 pub(crate) mod forwarding;
@@ -23,6 +24,7 @@ pub(crate) mod notice_exchange;
 pub(crate) mod peer_access;
 pub(crate) mod peer_server;
 pub(crate) mod publications;
+pub(crate) mod region_removal;
 pub(crate) mod roster_exchange;
 pub(crate) mod tree_exchange;
 pub(crate) mod tree_history;

@@ -15,6 +15,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod divergence;
+pub(crate) mod drill;
 pub(crate) mod encrypted_disk;
 pub(crate) mod first_start;
 pub(crate) mod held_home;

@@ -52,6 +52,7 @@ use crate::members::own_address::OwnAddress;
 use crate::members::reconciler::DirectoryUpdater;
 use crate::node::{Dependencies, Node, Stops, Tasks};
 use crate::peers::fence::Restart;
+use crate::peers::region_removal::RegionRemoval;
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::memory::Gauge;
@@ -60,6 +61,7 @@ use crate::process::privacy;
 use crate::process::tasks::SpawnBoxed;
 use crate::process::watchdog::{BEAT_EVERY, Watchdog, Watched};
 use crate::replica::divergence::{self, Diverged};
+use crate::replica::drill::{self, UnmarkedDrill};
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{self, FoundingError};
 use crate::replica::home::{GroupHome, StoreMachine};
@@ -122,6 +124,9 @@ pub(crate) enum RunError {
     /// The replica's history has diverged from its group's.
     #[error(transparent)]
     Diverged(#[from] Diverged),
+    /// The data of a drill has lost its mark.
+    #[error(transparent)]
+    Drill(#[from] UnmarkedDrill),
     /// A basic operating system resource, such as a thread or a signal handler, is unavailable.
     #[error("the daemon cannot start: {0}")]
     System(#[from] io::Error),
@@ -145,6 +150,7 @@ pub(crate) async fn run(config: Config, stop_with_stdin: bool) -> Result<(), Run
     let alive = restart::KeepAlive::after_restart();
     let _lock = ProcessLock::take(&config.pid_file)?;
     swap::resume(&config.data)?;
+    let config = drill::isolated(config)?;
     let notice = own_notice(&config)?;
     let config = Arc::new(match &notice {
         Some(notice) => notice.apply_url(config),
@@ -289,6 +295,7 @@ impl Daemon {
         let gauge = Arc::new(Gauge::new(config.memory_bytes));
         memory_parts::divide(gauge.memory().limit);
         let (group, home, guard) = start_group(&config, replica, environment, &space, &reserve, &gauge, admin).await?;
+        drill::expect_isolated(&config, &home.read_local())?;
         first_start::note(&config);
 
         let node = Node::new(Dependencies {
@@ -323,6 +330,9 @@ impl Daemon {
         let (stop_work, stop) = watch::channel(false);
         let (stop_peers, peers_stop) = watch::channel(false);
         let Node { config, random, group, api, overview, .. } = node;
+        // Before any request is served. A drill may read the backup of a removed region.
+        let removal =
+            (!config.is_drill).then(|| RegionRemoval::new(Arc::clone(node.forwarding.fence()), Arc::clone(api)));
         let Tasks { mut work, mut peers } =
             node.start(incoming, &Stops { work: stop.clone(), peers: peers_stop.clone() });
         let renewal =
@@ -350,7 +360,10 @@ impl Daemon {
         let own_address = OwnAddress { config: Arc::clone(config), verbs: Arc::clone(overview.verbs()) };
         work.spawn_boxed(own_address.run(stop.clone()));
         let join_server = JoinServer { verbs: Arc::clone(overview.verbs()), random: Arc::clone(random) };
-        work.spawn_boxed(join_server.run(mesh.take_joins(), stop.clone()));
+        if let Some(removal) = removal {
+            work.spawn_boxed(removal.run(stop.clone()));
+            work.spawn_boxed(join_server.run(mesh.take_joins(), stop.clone()));
+        }
         work.spawn_boxed(disk_space::watch(space, reserve, gauge, group.clone(), stop.clone()));
         work.spawn_boxed(guard.run(Arc::clone(&node.home), config.daemon, stop.clone()));
         work.spawn_boxed(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));

@@ -180,6 +180,9 @@ pub(crate) struct DaemonStatus {
     /// A message if it no longer belongs to the federation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) removed: Option<String>,
+    /// What restores have left for an operator to look at.
+    #[serde(skip_serializing_if = "RecoveryStatus::is_empty")]
+    pub(crate) recovery: RecoveryStatus,
     /// Whether it is drained: it temporarily neither votes nor leads.
     pub(crate) drained: bool,
     /// Its links to all other daemons.
@@ -254,6 +257,39 @@ pub(crate) struct Excerpt {
     pub(crate) count: usize,
     /// Its first lines.
     pub(crate) first: Vec<String>,
+}
+
+/// The traces of restores in one replica.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct RecoveryStatus {
+    /// Whether its region is a drill.
+    pub(crate) is_drill: bool,
+    /// Whether its region serves `root`, which has lost its objects.
+    pub(crate) is_root_lost: bool,
+    /// The recent displacements that its region has witnessed.
+    pub(crate) displacements: Vec<Displacement>,
+}
+
+impl RecoveryStatus {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// A new lineage has replaced one that was still running.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Displacement {
+    /// The region of both.
+    pub(crate) region: String,
+    /// The new lineage.
+    pub(crate) lineage: String,
+    /// Its first daemon.
+    pub(crate) successor: String,
+    /// A daemon of the old lineage that was connected.
+    pub(crate) daemon: String,
+    /// When the witness heard of it, in milliseconds since 1970.
+    pub(crate) at_ms: u64,
 }
 
 /// The result of comparing the states of a region's replicas.

@@ -151,7 +151,7 @@ fn without_a_backup_the_founder_begins_empty_and_the_tree_stands() -> Result<()>
             "no region ue",
         )?;
         let printed = succeeds(&federation, "hansed", &format!("{line} --like us-1/hansed.toml"))?;
-        ensure!(printed.contains("root is founded again"), "{printed}");
+        ensure!(printed.contains("root is founded again with ContentLost"), "{printed}");
         start_and_use(&mut federation, &tenant).await?;
         for client in [&federation.client("eu-9")?, &us] {
             let is_lost = |object: &Value| object["status"]["conditions"].to_string().contains("ContentLost");

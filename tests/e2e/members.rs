@@ -34,6 +34,13 @@ pub(crate) fn hanse(federation: &Federation, line: &str) -> Result<String> {
     Ok(out)
 }
 
+pub(crate) fn hansed(federation: &Federation, line: &str) -> Result<String> {
+    let (ok, out, err) = typed("hansed", federation, line)?;
+    println!("$ hansed {line}\n{err}{out}");
+    ensure!(ok, "hansed {line}: {out}{err}");
+    Ok(out)
+}
+
 pub(crate) fn refused(program: &str, federation: &Federation, line: &str, why: &str) -> Result<()> {
     let (ok, out, err) = typed(program, federation, line)?;
     println!("$ {program} {line}\n{err}{out}");
@@ -42,7 +49,7 @@ pub(crate) fn refused(program: &str, federation: &Federation, line: &str, why: &
 }
 
 /// The end of a `hansed join` line: a free place on this machine.
-fn place(federation: &Federation, name: &str) -> Result<String> {
+pub(crate) fn place(federation: &Federation, name: &str) -> Result<String> {
     let api = federation.spare_address()?;
     let peers = federation.spare_address()?;
     Ok(format!("--name {name} --data-dir {name} --api-listen {api} --peers-listen {peers}"))

@@ -63,7 +63,7 @@ impl Backups {
     /// Starts a backup of a state that contains every write acknowledged before the call.
     ///
     /// # Errors
-    /// The linearizable read fails, or the workspace is unknown, is `root` or has another home. The message says what
+    /// The linearizable read fails, or the workspace is unknown or has another home. The message says what
     /// to do.
     pub(crate) async fn begin(&self, options: BackupOptions) -> Result<BackupStream, String> {
         let state = self.home.read_linearizable().await.map_err(|error| {
@@ -107,9 +107,6 @@ fn subject(state: &State, options: BackupOptions) -> Result<(Subject, Option<Vec
     let (path, recursive) = match options {
         BackupOptions::Region => return Ok((Subject::Region, None)),
         BackupOptions::Workspace { path, recursive } => (path, recursive),
-        BackupOptions::Parcel(id) if id == ROOT => {
-            return Err("root is no workspace of its own: `hanse backup region` holds its parcel".to_owned());
-        }
         BackupOptions::Parcel(cluster) => {
             let (id, _) = kept_parcel(state, &cluster)?;
             let path = state.tree().path(&id).unwrap_or_else(|| cluster.clone());
@@ -118,10 +115,9 @@ fn subject(state: &State, options: BackupOptions) -> Result<(Subject, Option<Vec
     };
     let unknown = || format!("there is no workspace {path}: look at `hanse tree` for those that are");
     let cluster = state.resolve(&path).ok_or_else(unknown)?;
-    if cluster.as_str() == ROOT {
+    if cluster.as_str() == ROOT && recursive {
         return Err(
-            "root is no workspace of its own: `hanse backup region` holds it, and can be restored only as a whole; to be able to \
-             restore single workspaces, back up each one below root (docs/operate/backup.md, \"Every night\")"
+            "root is backed up without the workspaces below it: leave --recursive out, or type `hanse backup region`"
                 .to_owned(),
         );
     }

@@ -168,7 +168,7 @@ pub(crate) async fn send_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Resul
     Ok(told)
 }
 
-async fn commit(home: &dyn Home, txn: Txn) -> Result<(), String> {
+pub(super) async fn commit(home: &dyn Home, txn: Txn) -> Result<(), String> {
     match home.submit(txn).await {
         Ok(Outcome::Done { .. }) => Ok(()),
         Ok(Outcome::Refused(refusal)) => Err(refusal.to_string()),

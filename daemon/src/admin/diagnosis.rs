@@ -7,11 +7,11 @@
 mod credentials;
 mod memory;
 mod review;
+mod recovery;
 
 use std::collections::BTreeMap;
 
 use hanse_store::format;
-use hanse_store::state::ROOT;
 
 use crate::config::names::with_names;
 use crate::status::{DaemonStatus, Finding, RegionStatus, Severity, TreeStatus};
@@ -37,6 +37,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         found.partings(region);
         found.parcels(region);
     }
+    found.findings.extend(recovery::findings(regions, now_ms));
     found.links(regions);
     found.versions(regions);
     regions.iter().for_each(|region| found.service_account_keys(region));
@@ -204,15 +205,12 @@ impl Findings {
         let trees = region.daemons.iter().filter_map(|daemon| Some((daemon.applied, daemon.tree.as_ref()?)));
         let (newest, name) = (trees.max_by_key(|(applied, _)| *applied), &region.region);
         for id in newest.iter().flat_map(|(_, tree)| &tree.parcels) {
-            // `root` has no backup of its own.
-            let (first, to) =
-                if id == ROOT { ("save it with `hanse backup region`,", "") } else { ("save", " --to FILE") };
             self.warning(
                 format!("region {name}"),
                 format!(
                     "it keeps a parcel of workspace {id}, which has moved away: it may be the only copy of the objects"
                 ),
-                &format!("{first} and drop it: hanse backup parcel {id} --region {name}{to} --drop"),
+                &format!("save and drop it: hanse backup parcel {id} --region {name} --to FILE --drop"),
             );
         }
     }

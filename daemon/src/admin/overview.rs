@@ -6,6 +6,7 @@ mod collect;
 mod take_over;
 mod tree_digest;
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -31,6 +32,7 @@ use crate::admin::debug::debug;
 use crate::admin::explain::{explain, providers};
 use crate::admin::metrics::Sources;
 use crate::admin::overview::tree_digest::{Digests, TreeDigest};
+use crate::admin::recovery;
 use crate::admin::socket::{Administration, Request};
 use crate::admin::survival::recorded;
 use crate::config::Config;
@@ -45,6 +47,7 @@ use crate::members::verbs::{MemberAction, Verbs};
 use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_access::PeerAccess;
 use crate::peers::peer_server::{OpenStreams, StatusHandler};
+use crate::peers::region_removal;
 use crate::peers::tree_exchange::Contacts;
 use crate::peers::tree_history::{HistoryCheck, Marks};
 use crate::process::disk_space::{Space, SpaceLevel};
@@ -205,6 +208,7 @@ impl Overview {
             followers: raft.followers.iter().map(follower).collect(),
             waits: self.waits(&raft),
             removed: self.removed(),
+            recovery: recovery::status(&view, self.clock.wall_ms()),
             drained: self.is_drained(&view),
             links: self.links(),
             now_ms: Some(self.clock.wall_ms()),
@@ -286,6 +290,9 @@ impl Overview {
     /// Returns a message if this daemon no longer belongs to the federation: its region continues in a newer lineage,
     /// its state records its removal, or its peers refuse its links.
     pub(crate) fn removed(&self) -> Option<String> {
+        if self.forwarding.fence().is_removed.load(Ordering::Relaxed) {
+            return Some(region_removal::message(&self.config));
+        }
         if let Some(successor) = lineage::successor(&self.config, &self.group) {
             let notice = self.forwarding.fence().own_notice().map(|notice| notice.statement);
             return Some(match notice.filter(|statement| statement.followers.contains(&self.config.daemon)) {
@@ -466,6 +473,7 @@ impl Overview {
                 let (regions, now_ms) = (self.federation_status().await.regions, self.clock.wall_ms());
                 return custody::release(&*self.home, &regions, (ids.as_slice(), &to), now_ms).await;
             }
+            Request::KeepEmptyRoot {} => return recovery::keep_empty_root(&*self.home, self.clock.wall_ms()).await,
             Request::SendParcel { id } => return custody::send_parcel(&*self.home, &id, self.clock.wall_ms()).await,
             Request::DropParcel { id } => return custody::drop_parcel(&*self.home, &id, self.clock.wall_ms()).await,
             Request::Backup { .. } | Request::Restore { .. } => return Err("this daemon gives no files".to_owned()),

@@ -17,7 +17,7 @@ use crate::admin::socket::{Administration, Request, transfer};
 /// The requests that change nothing, for GET.
 const READS: [&str; 8] = ["version", "status", "tree", "explain", "members", "backup", "people", "review"];
 /// The other requests of `hanse members`, `backup`, `restore`, `user`, `issuer`, `revoke` and `review`, for POST.
-const CHANGES: [&str; 14] = [
+const CHANGES: [&str; 15] = [
     "promote",
     "demote",
     "remove",
@@ -26,6 +26,7 @@ const CHANGES: [&str; 14] = [
     "drop-parcel",
     "restore",
     "release",
+    "keep-empty-root",
     "add-person",
     "remove-person",
     "rotate-user",
@@ -101,12 +102,13 @@ fn parse(method: &Method, name: &str, query: &Query) -> Result<Request, ApiError
     // kubectl adds `timeout`, which the server has applied.
     for (key, text) in query.pairs().filter(|(key, _)| *key != "timeout") {
         let value = match key {
-            "recursive" | "copy" | "ask" | "dry_run" => text.parse().map_or_else(|_| text.into(), Value::Bool),
+            "recursive" | "copy" | "ask" | "drill" | "announce" | "dry_run" => text.parse().map_or_else(|_| text.into(), Value::Bool),
             "ids" | "released" | "names" => query.all(key).collect(),
             "options" => return Err(ApiError::BadRequest("give each option as a parameter of its own".to_owned())),
             _ => text.into(),
         };
-        let place = if matches!(key, "copy" | "ask" | "released") { &mut fields["options"] } else { &mut fields };
+        let is_option = matches!(key, "copy" | "ask" | "released" | "drill" | "announce" | "source");
+        let place = if is_option { &mut fields["options"] } else { &mut fields };
         place[key] = value;
     }
     fields["request"] = name.into();

@@ -3,6 +3,10 @@
 //! all of them. Repeating the command after a crash resumes the restore, because the id of the stage is derived from the
 //! file, the path, the region and the ids that are kept.
 
+mod drill;
+mod extract;
+mod root;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufReader;
@@ -13,10 +17,11 @@ use std::time::Duration;
 use hanse_api_http::federation::{Federation, NameReservation};
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
+use hanse_api_workspace::restore::effects::Effects;
 use hanse_api_workspace::restore::grants::Grants;
 use hanse_api_workspace::restore::identities::Identities;
 use hanse_api_workspace::restore::{Plan, Rank, Renewal, Target, derived_id};
-use hanse_backup::head::{Head, Subject};
+use hanse_backup::head::Head;
 use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
@@ -28,7 +33,7 @@ use hanse_store::home::HomeError;
 use hanse_store::key::Key;
 use hanse_store::object::Draft;
 use hanse_store::staged::Stage;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Refusal, Txn};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -46,6 +51,12 @@ pub(crate) struct RestoreOptions {
     ask: bool,
     /// The regions that have just released theirs. The restore waits until this region holds them.
     released: Vec<GroupId>,
+    /// Makes a copy that no provider and no cluster sees.
+    drill: bool,
+    /// If a copy would start something, restores nothing and responds with `starts`: one line for each effect.
+    announce: bool,
+    /// The path or id of the workspace in the backup of a region.
+    source: Option<String>,
 }
 
 /// The decision about the ids of a backup.
@@ -80,6 +91,7 @@ struct Contents {
     uids: BTreeMap<ClusterId, Vec<Box<str>>>,
     identities: Identities,
     grants: Grants,
+    effects: Effects,
 }
 
 impl Restorer {
@@ -96,26 +108,48 @@ impl Restorer {
         options: &RestoreOptions,
         unready: BoxFuture<'_, Option<String>>,
     ) -> Result<Value, String> {
-        let path = file.clone();
-        let reading = tokio::task::spawn_blocking(move || contents(&path)).await;
-        let Contents { head, digest, mut clusters, uids, identities, grants } =
-            reading.map_err(|error| error.to_string())??;
+        if self.api.is_closed() {
+            return Err("this daemon serves no more: ask another one".to_owned());
+        }
+        let (path, request) = (file.clone(), extract::Request::new(&**self.federation.local(), to, options));
+        let reading = tokio::task::spawn_blocking(move || request.extract(&path).and_then(|()| contents(&path))).await;
+        let contents = reading.map_err(|error| error.to_string())??;
+        if to == ROOT {
+            return Box::pin(self.restore_root(file, contents, options)).await;
+        }
+        Box::pin(self.restore_below((file, contents), to, options, unready)).await
+    }
+
+    /// Restores to a path below `root`.
+    async fn restore_below(
+        &self,
+        (file, contents): (PathBuf, Contents),
+        to: &str,
+        options: &RestoreOptions,
+        unready: BoxFuture<'_, Option<String>>,
+    ) -> Result<Value, String> {
+        let Contents { head, digest, mut clusters, uids, identities, grants, effects } = contents;
         let original = clusters.first().ok_or("the backup holds no workspace")?.id.clone();
         let view = self.view(&clusters, &options.released).await?;
         let (parent, parent_path, name) = place(&view, to)?;
-        let (copy, is_there) = choose(&view, &digest, (&parent, &name));
+        let is_drill = self.is_drill(&original, &parent, options).await?;
+        let (copy, is_there) = choose(&view, &digest, (&parent, &name), is_drill);
         let mark = derived_id(&[b"revival", &digest]).to_string();
         let told = |id: &ClusterId, already: bool, revision: u64, notes: &[String]| {
             json!({"path": to, "cluster": id.as_str(), "workspaces": head.workspaces, "objects": head.objects,
-                "already": already, "revision": revision, "kept": *id == original, "notes": notes})
+                "already": already, "revision": revision, "kept": *id == original, "drill": is_drill, "notes": notes})
         };
         let present = view.tree().child(&parent, &name);
-        if let Some(id) = present.filter(|id| is_there || (**id == original && is_back(&view, id, &mark))) {
+        if let Some(id) = present.filter(|id| is_there || (!is_drill && **id == original && is_back(&view, id, &mark)))
+        {
             return Ok(told(id, true, view.revision().0, &[]));
         }
         let is_ours = head.federation == self.federation_id;
-        let mut verdict =
-            if is_ours && !options.copy { judge(&view, &head, &clusters, unready).await } else { Verdict::default() };
+        let mut verdict = if is_ours && !options.copy && !is_drill {
+            judge(&view, &head, &clusters, unready).await
+        } else {
+            Verdict::default()
+        };
         let Vacancies { kept, held } = &verdict.vacancies;
         let kept: BTreeSet<ClusterId> = kept.keys().cloned().collect();
         if options.ask && !held.is_empty() && present.is_none_or(|id| *id == original) {
@@ -131,17 +165,26 @@ impl Restorer {
         verdict.notes.push(grants.summary(head.time_ms));
         verdict.notes.extend(if is_ours { grants.revoked(&view) } else { Vec::new() });
         let uids = uids.into_iter().filter(|(id, _)| !kept.contains(id)).flat_map(|(_, uids)| uids).collect();
-        let identities = if is_ours { identities.renewed(&id, &kept) } else { BTreeMap::new() };
+        let identities =
+            if is_ours && original.as_str() != ROOT { identities.renewed(&id, &kept) } else { BTreeMap::new() };
         let top = if kept.is_empty() { id.clone() } else { original.clone() };
         let renewal = Renewal { kept, mark, identities, signer: self.api.restore_signer() };
         let target = Target { id: id.clone(), parent, parent_path, name, url: self.url.clone() };
         let plan = Plan::with(target, clusters, uids, renewal).map_err(|error| error.to_string())?;
+        let starts = effects.lines(|id| plan.path_of_live_copy(id));
+        if options.announce && !starts.is_empty() {
+            return Ok(json!({ "starts": starts }));
+        }
         let filled = Box::pin(self.fill((&plan, &verdict), &id, file, &view)).await;
-        if filled.is_err() {
-            // Staged objects also expire on their own if this transaction is lost.
+        Ok(told(&top, false, self.unstage_after(filled, id).await?, &verdict.notes))
+    }
+
+    /// Drops the staged objects of a restore that has failed. They also expire on their own.
+    async fn unstage_after(&self, result: Result<u64, String>, id: ClusterId) -> Result<u64, String> {
+        if result.is_err() {
             drop(self.federation.local().submit(self.txn(vec![Operation::Unstage { id }])).await);
         }
-        Ok(told(&top, false, filled?, &verdict.notes))
+        result
     }
 
     /// Reads a state in which none of these regions holds an id of the backup.
@@ -172,6 +215,24 @@ impl Restorer {
                 "the parent does not admit the workspace: {why}: restore to another path, or change the parent's policy"
             )
         })?;
+        let position = self.stage_all(plan, id, file).await?;
+        first.reserved = self.reserve(view, first).await?;
+        let first = &first.clone();
+        let here = view.home_of(&first.parent) == Some(self.federation.local().group());
+        // The staged objects may have been dropped meanwhile, for example by another attempt that failed.
+        let mut preconditions = vec![Precondition::Staged(id.clone(), position)];
+        preconditions.extend(here.then(|| Precondition::ClusterLive(first.parent.clone())));
+        let kept: Vec<_> = verdict.vacancies.kept.clone().into_iter().collect();
+        let operations = vec![if kept.is_empty() {
+            Operation::CreateStaged(workspaces)
+        } else {
+            Operation::Revival(Revival::Restore { stage: id.clone(), workspaces, kept, signer: verdict.signer.clone() })
+        }];
+        self.make(Txn { preconditions, ..self.txn(operations) }, first).await
+    }
+
+    /// Stages all objects of the file. Returns their number.
+    async fn stage_all(&self, plan: &Plan, id: &ClusterId, file: PathBuf) -> Result<u64, String> {
         // The plan is pure: a blocking thread reads the objects, and this task rewrites and submits them.
         let mut position = 0;
         for rank in Rank::ALL {
@@ -188,19 +249,7 @@ impl Restorer {
             reading.await.map_err(|error| error.to_string())??;
             position = self.stage(id, position, &mut batch).await?;
         }
-        first.reserved = self.reserve(view, first).await?;
-        let first = &first.clone();
-        let here = view.home_of(&first.parent) == Some(self.federation.local().group());
-        // The staged objects may have been dropped meanwhile, for example by another attempt that failed.
-        let mut preconditions = vec![Precondition::Staged(id.clone(), position)];
-        preconditions.extend(here.then(|| Precondition::ClusterLive(first.parent.clone())));
-        let kept: Vec<_> = verdict.vacancies.kept.clone().into_iter().collect();
-        let operations = vec![if kept.is_empty() {
-            Operation::CreateStaged(workspaces)
-        } else {
-            Operation::Revival(Revival::Restore { stage: id.clone(), workspaces, kept, signer: verdict.signer.clone() })
-        }];
-        self.make(Txn { preconditions, ..self.txn(operations) }, first).await
+        Ok(position)
     }
 
     /// Reserves the name at the parent's home, and returns whether it is reserved. Like a creation, the restore proceeds
@@ -387,14 +436,18 @@ fn place(view: &State, to: &str) -> Result<(ClusterId, String, String), String> 
 
 /// Returns the id of the new logical cluster, and whether it already exists at the path. Skips an id whose workspace
 /// was deleted or moved. The id depends on the group, so that two regions never derive the same one.
-fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str)) -> (ClusterId, bool) {
+fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str), is_drill: bool) -> (ClusterId, bool) {
     let mut round = 0_u64;
     loop {
         let parts = [b"restore".as_slice(), digest, parent.as_str().as_bytes(), name.as_bytes(), &round.to_le_bytes()];
-        let id_in = |group: &GroupId| derived_id(&[&parts[..], &[group.as_str().as_bytes()]].concat());
+        let id_in = |group: &GroupId| {
+            let id = derived_id(&[&parts[..], &[group.as_str().as_bytes()]].concat());
+            if is_drill { hanse_store::drill::marked(id) } else { id }
+        };
         // Older versions leave the group out.
-        let is_restored =
-            |id: &&ClusterId| **id == derived_id(&parts) || view.home_of(id).is_some_and(|group| **id == id_in(group));
+        let is_restored = |id: &&ClusterId| {
+            (!is_drill && **id == derived_id(&parts)) || view.home_of(id).is_some_and(|group| **id == id_in(group))
+        };
         if let Some(id) = view.tree().child(parent, name).filter(is_restored) {
             return (id.clone(), true);
         }
@@ -410,9 +463,7 @@ fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str)) -
 fn contents(path: &Path) -> Result<Contents, String> {
     let open = || File::open(path).map(BufReader::new).map_err(|error| error.to_string());
     let (head, whole) = verify(open()?).map_err(|error| error.to_string())?;
-    if !matches!(head.subject, Subject::Workspace { .. }) {
-        return Err("this is the backup of a region: give a file that `hanse backup workspace` has written".to_owned());
-    }
+    let mut effects = Effects::default();
     let (mut clusters, mut identities, mut grants) = (Vec::new(), Identities::default(), Grants::default());
     let mut uids: BTreeMap<ClusterId, Vec<Box<str>>> = BTreeMap::new();
     let (reader, _) = Reader::new(open()?).map_err(|error| error.to_string())?;
@@ -430,6 +481,7 @@ fn contents(path: &Path) -> Result<Contents, String> {
                 uids.entry(key.cluster()).or_default().extend(uid.map(String::into_boxed_str));
                 identities.note(&key, &bytes);
                 grants.note(&key, &bytes);
+                effects.note(&key, &bytes);
             }
         }
         if clusters.len() > WORKSPACES_MAX || content_bytes > CONTENT_BYTES_MAX {
@@ -439,7 +491,7 @@ fn contents(path: &Path) -> Result<Contents, String> {
             ));
         }
     }
-    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants })
+    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants, effects })
 }
 
 /// Deserializes only the uid of an object.
@@ -848,7 +900,7 @@ mod tests {
         let restorer = restorer(Arc::<MemoryHome>::clone(&home));
         for (to, why) in [
             ("root:taken", "there already"),
-            ("root", "not a path"),
+            ("root", "no backup of root"),
             ("root:A", "not a path"),
             ("root:nobody:new", "no workspace root:nobody"),
         ] {

@@ -216,6 +216,9 @@ pub(crate) enum Request {
         /// The region.
         to: GroupId,
     },
+    /// Accepts that `root` has lost its objects, and removes its mark.
+    #[serde(rename = "keep-empty-root")]
+    KeepEmptyRoot {},
     /// Sends a kept parcel to the region that it was meant for.
     #[serde(rename = "send-parcel")]
     SendParcel {

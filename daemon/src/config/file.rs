@@ -254,6 +254,7 @@ impl File {
             daemon: DaemonId(daemon),
             joined: self.joined,
             reads_format: hanse_store::format::NEWEST,
+            is_drill: false,
             founder: self.founder.into_inner(),
             data: directory.join(self.data),
             admin_socket: directory.join(self.admin_socket),

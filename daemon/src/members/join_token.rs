@@ -89,6 +89,11 @@ impl Verbs {
     /// The lifetime is out of range, the root cannot be read, or the commit fails. The message is one line.
     pub(crate) async fn grant(&self, grant: Grant, random: &Arc<dyn Random>) -> Result<Value, String> {
         let Grant { role, ttl_ms, new_region } = grant;
+        if self.config.is_drill {
+            return Err(
+                "this region is a drill, and no daemon can join it: ask a daemon of the living region".to_owned()
+            );
+        }
         if ttl_ms == 0 {
             return Err("a token that lives for no time lets nobody in: give a longer --ttl".to_owned());
         }

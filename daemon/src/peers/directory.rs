@@ -46,6 +46,9 @@ impl Directory {
         if let Some(roster) = membership.roster() {
             by_region.insert(config.region.clone(), members_of(&config.region, roster));
         }
+        if config.is_drill {
+            by_region.retain(|region, _| *region == config.region);
+        }
         // A region stays listed while its last member is being replaced.
         let regions = by_region.keys().cloned().chain([config.region.clone()]).collect();
         drop_doubles(&config.region, membership, &mut by_region);

@@ -7,6 +7,7 @@
 //! - Every daemon passes its notices on over each link: see [`crate::peers::notice_exchange`].
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use hanse_base::clock::Clock;
@@ -19,14 +20,15 @@ use hanse_store::roster::{Member, MemberRole, MembershipChange};
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_sync::peer::PeerId;
+use hanse_sync::transport::Transport;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::peers::directory::Directories;
-
-use crate::replica::notice::{Exchange, Exchanged, Notice, SignedNotice, Trust};
+use crate::replica::notice::{Exchange, Exchanged, Notice, SignedNotice, Statement, Trust};
 use crate::replica::{lineage, succession};
+use crate::status::Displacement;
 
 /// The timeout of one commit. The sender of a notice waits for it.
 const COMMIT_MAX: Duration = Duration::from_millis(1500);
@@ -48,6 +50,9 @@ pub(crate) struct Fence {
     /// The group, without the wait of [`crate::replica::held_home`].
     pub(crate) home: Arc<dyn Home>,
     pub(crate) directories: Directories,
+    pub(crate) links: Arc<dyn Transport>,
+    /// Set once the daemon knows that its region was removed: see [`crate::peers::region_removal`].
+    pub(crate) is_removed: AtomicBool,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) trust: Trust,
     /// False while the starting daemon holds its requests.
@@ -100,7 +105,14 @@ impl Fence {
         if self.directories.now().member(notice.statement.member.daemon).is_some_and(|known| known.region != region) {
             return Err("the notice names a daemon of another region".to_owned());
         }
-        if self.take(notice.clone()) && region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
+        // The links to the old daemons close once the notice is taken.
+        let displacement = Displacement::by(&notice, self);
+        let is_news = self.take(notice.clone());
+        if let Some(displacement) = displacement.filter(|_| is_news) {
+            tracing::warn!(%region, daemon = displacement.daemon, "a new lineage replaces one that still runs");
+            drop(self.submit(Vec::new(), vec![displacement.put()]).await);
+        }
+        if is_news && region == self.config.region && matches!(self.trust, Trust::Roots(_)) {
             let data = self.config.data.clone();
             if let Ok(Err(error)) = tokio::task::spawn_blocking(move || notice.write(&data)).await {
                 tracing::error!(%error, "the notice of the region's new lineage cannot be stored");
@@ -157,7 +169,9 @@ impl Fence {
     pub(crate) async fn respond(&self, by: Option<&PeerId>, request: Exchange) -> Exchanged {
         let Exchange::Notice { region, notice, follower } = request;
         let mut retry = None;
-        if let Some(signed) = notice.clone() {
+        // Nobody is left to seal the notice of a removed region again after a change of the root.
+        let is_removed = self.home.read_local().membership().removed_regions().contains(&region);
+        if let Some(signed) = notice.clone().filter(|_| !is_removed) {
             retry = self.hear(signed).await.err();
         }
         if notice.is_some() && region != self.config.region {
@@ -168,7 +182,7 @@ impl Fence {
             retry = self.admit(member).await.err().or(retry);
         }
         let own = self.directories.notices().borrow().get(&region).map(|own| own.signed.clone());
-        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry, ..Exchanged::default() }
+        Exchanged { notice: own.filter(|own| Some(own) != notice.as_ref()), retry, is_removed, ..Exchanged::default() }
     }
 
     /// Adds a follower to the roster as a learner, if this daemon began the lineage.
@@ -211,15 +225,15 @@ impl Fence {
         }
     }
 
-    /// At the leader, signs the own notice again if the roster has outdated it. Returns whether it is outdated here.
+    /// At the leader, signs the own notice again if the roster has outdated it, or its seal no longer holds. Returns
+    /// whether it is outdated here.
     async fn revise(&self, state: &State) -> bool {
         let notice = self.own_notice().filter(|notice| notice.statement.lineage == self.lineage());
         // A state that lacks the notice may be older than the roster that the notice was made from.
         let notice = notice.filter(|notice| Notice::stored(state, &self.config.region).as_ref() == Some(notice));
-        let revised = notice
-            .zip(state.membership().roster())
-            .and_then(|(notice, roster)| succession::revised(&notice.statement, roster, self.config.daemon));
-        let Some(statement) = revised else { return false };
+        let Some((notice, roster)) = notice.zip(state.membership().roster()) else { return false };
+        let revised = succession::revised(&notice.statement, roster, self.config.daemon);
+        let Some(statement) = revised.or_else(|| self.resealed(notice)) else { return false };
         if self.group.is_led()
             && self.group.status().leader == Some(self.config.daemon)
             && let Ok(notice) = succession::sign(&self.config, statement)
@@ -227,6 +241,13 @@ impl Fence {
             drop(self.hear(notice.signed).await);
         }
         true
+    }
+
+    /// The next edition of a notice whose authority has ended, or stands under a former root.
+    fn resealed(&self, notice: Notice) -> Option<Statement> {
+        let is_void =
+            notice.has_seal() && Notice::verify(notice.signed, &self.trust, &self.config.federation).is_none();
+        is_void.then(|| Statement { edition: notice.statement.edition.saturating_add(1), ..notice.statement })
     }
 
     /// Keeps the notices in memory and those in the state equal. Never returns.

@@ -1,4 +1,5 @@
-//! Bootstraps a group: records its region, seeds its roster, and creates `root` unless it has ever moved.
+//! Bootstraps a group: records its region, seeds its roster, and creates `root` unless it has ever moved. If a restored
+//! group has `root` without its objects, it gets its initial objects again, and the mark `ContentLost`.
 //!
 //! `hanse_runner` starts a new [`BootstrapReconciler`] in each term, and retries a failed step. The reconciler first
 //! runs the bootstrap, which is idempotent. For the rest of the term it maintains the system objects.
@@ -17,6 +18,8 @@ use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::Wake;
+use hanse_store::format::WITH_LOST_ROOT;
+use hanse_store::handover::revival::Revival;
 use hanse_store::home::Home;
 use hanse_store::roster::{self, MemberRole, MembershipChange};
 use hanse_store::state::State;
@@ -28,6 +31,8 @@ use crate::config::{Config, Member, group_of};
 pub(crate) struct Bootstrap {
     /// The daemon's configuration.
     pub(crate) config: Arc<Config>,
+    /// The newest format that this daemon lets its region write.
+    pub(crate) format_allowed: u8,
     /// The group.
     pub(crate) home: Arc<dyn Home>,
     /// The CA bundle with which clients verify the API, PEM; may be empty.
@@ -82,7 +87,12 @@ impl Bootstrap {
 
     /// Commits the parts of the configuration that the state lacks.
     async fn establish(&self) -> Result<(), ReconcileError> {
-        let operations = self.missing(&*self.home.read_linearizable().await?);
+        let view = self.home.read_linearizable().await?;
+        if is_root_empty(&view) && self.awaits_format(&view) {
+            return Err(ReconcileError::Failed("root is marked as lost once the format is raised".to_owned()));
+        }
+        let operations = self.missing(&view);
+        drop(view);
         if operations.is_empty() {
             return Ok(());
         }
@@ -96,6 +106,12 @@ impl Bootstrap {
                 Err(ReconcileError::Failed(format!("the group refuses its configuration: {refusal}")))
             }
         }
+    }
+
+    /// Whether the group is about to be raised to the format that marks `root`: no other member can hold it back.
+    fn awaits_format(&self, view: &State) -> bool {
+        let is_alone = view.membership().roster().is_some_and(|roster| roster.members.len() == 1);
+        is_alone && view.format() < WITH_LOST_ROOT && self.format_allowed >= WITH_LOST_ROOT
     }
 
     fn missing(&self, view: &State) -> Vec<Operation> {
@@ -115,11 +131,16 @@ impl Bootstrap {
         let objects = || root_objects(&self.config.api.url, &self.root_ca, self.clock.wall_ms(), &*self.random);
         // `root` has a row from its first move on.
         let is_unfounded = view.cluster(&root()).is_none() && view.tree().get(&root()).is_none();
-        if self.config.founder == self.config.region && is_unfounded {
+        let founds = self.config.founder == self.config.region && is_unfounded;
+        if founds {
             operations.push(Operation::FoundRoot(objects()));
         } else if is_root_empty(view) {
             let lacking = objects().into_iter().filter(|(key, _)| view.get(key).is_none());
             operations.extend(lacking.map(|(key, draft)| Operation::Put(key, draft)));
+        }
+        let is_lost = (founds && view.restored().is_some()) || is_root_empty(view);
+        if is_lost && view.format() >= WITH_LOST_ROOT {
+            operations.push(Operation::Revival(Revival::LoseRoot));
         }
         operations
     }
@@ -139,10 +160,10 @@ impl Bootstrap {
     }
 }
 
-/// Whether `root` had moved here, and the region was restored without its objects.
+/// Whether the region was restored without the objects of `root`, and has its row from another region's copy.
 fn is_root_empty(state: &State) -> bool {
     let root = root();
-    state.custody(&root).is_some()
+    state.tree().get(&root).is_some()
         && state.cluster(&root).is_some()
         && logical_cluster::key(&root).is_some_and(|key| state.get(&key).is_none())
 }

@@ -57,7 +57,7 @@ const EXAMPLES: &str = "Examples:
   hansed lost --config /etc/hanse/hansed.toml --data /var/lib/hanse/data.old --after 4711
 
 After a takeover, a recovery or a restore, the disk of an old daemon may hold writes that the region has lost. Stop that daemon \
-first; its disk is not changed. Each workspace gets a file with the last state of its changed objects, for `kubectl apply -f`. \
+first; its disk is not changed. Each workspace gets a file, named by its id, with the last state of its changed objects, for `kubectl apply -f`. \
 Deletions and moves are comments. Review a file before you apply it: the region may have newer writes, and the disk may hold \
 some that were never acknowledged. The files hold Secrets in plain text. Of several old disks, take the one with the highest \
 revision.";
@@ -192,7 +192,8 @@ fn write_files(directory: &Path, state: &State, trail: &Trail, losses: &[Loss]) 
 fn tell(out: &mut dyn Write, directory: &Path, state: &State, trail: &Trail, losses: &[Loss]) -> io::Result<()> {
     for loss in losses.iter().take(FILES_TOLD_MAX) {
         let file = directory.join(loss.file_name());
-        writeln!(out, "{}: {} changed, {} deleted or moved", file.display(), loss.changed.len(), loss.deleted.len())?;
+        let (path, changed, deleted) = (&loss.path, loss.changed.len(), loss.deleted.len());
+        writeln!(out, "{}: {changed} changed, {deleted} deleted or moved in what was {path}", file.display())?;
     }
     if losses.len() > FILES_TOLD_MAX {
         writeln!(out, "and {} more files", losses.len() - FILES_TOLD_MAX)?;
@@ -205,10 +206,22 @@ fn tell(out: &mut dyn Write, directory: &Path, state: &State, trail: &Trail, los
             trail.listed_after
         )?;
     }
-    if let Some(first) = losses.first() {
-        writeln!(out, "next: review each file, then apply it in its workspace, parents first:")?;
-        let file = quoted(&directory.join(first.file_name()));
-        writeln!(out, "  kubectl --server URL/clusters/{} apply -f {file}", first.path)
+    let applicable: Vec<&Loss> = losses.iter().filter(|loss| manifest::has_objects(state, trail, loss)).collect();
+    if !applicable.is_empty() {
+        writeln!(
+            out,
+            "next: review each file, then apply it by its workspace's id, parents first; a path may be another's now:"
+        )?;
+        for loss in applicable.iter().take(FILES_TOLD_MAX) {
+            let file = quoted(&directory.join(loss.file_name()));
+            writeln!(out, "  kubectl --server URL/clusters/{} apply -f {file}", loss.cluster)?;
+        }
+        match applicable.len().saturating_sub(FILES_TOLD_MAX) {
+            0 => Ok(()),
+            more => writeln!(out, "  and likewise for {more} more files, each of which is named by its id"),
+        }
+    } else if !losses.is_empty() {
+        writeln!(out, "next: read the files; they have only comments, so there is nothing to apply")
     } else if state.revision() < trail.after {
         writeln!(out, "nothing is lost here, and no file was written; this disk was behind, so try the other old disks")
     } else if trail.has_gap() {

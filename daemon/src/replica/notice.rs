@@ -111,6 +111,9 @@ pub(crate) struct Exchanged {
     /// Whether the receiver's federation lacks that region.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_unknown: bool,
+    /// Whether the receiver has recorded the removal of that region.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_removed: bool,
     /// The response of a version that does not know the request.
     #[serde(default, skip_serializing)]
     pub(crate) error: Option<String>,

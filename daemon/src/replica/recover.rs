@@ -76,7 +76,7 @@ pub(crate) async fn recover(
         return ask(config).map_err(output());
     }
     none_runs(config, &data.state).await?;
-    let neighbours = data.state.membership().neighbours().clone();
+    let neighbours = if data.state.is_drill() { BTreeMap::new() } else { data.state.membership().neighbours().clone() };
     let (anew, aside) = data.replace(config, Revision(args.above), Vec::new(), clock, random).await?;
     let untold = announce(config, &neighbours, anew.notice.as_ref().filter(|notice| notice.has_seal())).await;
     if !untold.is_empty() {

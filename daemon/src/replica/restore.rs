@@ -28,6 +28,7 @@ use crate::keys::key_files::{self, KeyError};
 use crate::keys::pki::PkiError;
 use crate::process::disk_space;
 use crate::process::lock::{LockError, ProcessLock};
+use crate::replica::drill;
 use crate::replica::encrypted_disk::{EncryptedDisk, EncryptionError};
 use crate::replica::first_start::{FoundingError, holds_log};
 use crate::replica::home::StateSnapshot;
@@ -188,7 +189,7 @@ pub(crate) struct StagedData {
     pub(crate) lineage: GroupId,
     /// Its first revision.
     pub(crate) revision: Revision,
-    /// Its notice, if this daemon begins the lineage.
+    /// Its notice, if this daemon begins the lineage, and that is no drill.
     pub(crate) notice: Option<Notice>,
 }
 
@@ -256,7 +257,7 @@ pub(super) async fn stage(
     state.revive(now_ms, end.above, member(config));
     let version = state.membership().roster().map_or(0, |roster| roster.version);
     let statement = succession.statement(config, &old, &known, lineage.clone(), member(config), version);
-    let notice = succession::sign(config, statement)?;
+    let notice = if state.is_drill() { None } else { Some(succession::sign(config, statement)?) };
     let revision = state.revision();
     let staged = config.data.join(STAGING);
     clear(&staged).map_err(disk(&staged))?;
@@ -272,13 +273,19 @@ pub(super) async fn stage(
         .await
         .inspect_err(|_| drop(clear(&staged)))?;
     lineage::write(&staged, &lineage)?;
-    notice.write(&staged)?;
-    Ok(StagedData { staged, lineage, revision, notice: Some(notice) })
+    match &notice {
+        Some(notice) => notice.write(&staged)?,
+        None => drill::write(&staged)?,
+    }
+    Ok(StagedData { staged, lineage, revision, notice })
 }
 
 /// Fails while another daemon that the state's roster lists responds: any write that it acknowledged from now on would
-/// be lost.
+/// be lost. A drill asks nobody.
 pub(super) async fn none_runs(config: &Config, state: &State) -> Result<(), RestoreError> {
+    if state.is_drill() {
+        return Ok(());
+    }
     let target = Target {
         federation: config.federation.clone(),
         region: Some(config.region.clone()),
@@ -354,6 +361,9 @@ pub(super) fn clear(path: &Path) -> io::Result<()> {
 /// Prints the next steps after a restore or a recovery.
 pub(crate) fn what_next(config: &Config, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "next: hansed run --config {}", quoted(&config.path))?;
+    if config.data.join(drill::FILE).exists() {
+        return drill::explain(out);
+    }
     writeln!(
         out,
         "then let other daemons join it anew, in new directories (hanse token create, hansed join): who was a member is none any more"

@@ -17,7 +17,7 @@ use hanse_base::id::GroupId;
 use hanse_raft::directories::{log_directory, snapshot_directory};
 
 use crate::process::owner;
-use crate::replica::{divergence, lineage, log_position, notice};
+use crate::replica::{divergence, drill, lineage, log_position, notice};
 
 /// The name of the staged directory once it is committed.
 const COMMITTED: &str = "replacing";
@@ -129,9 +129,10 @@ fn put_aside(old: &Path, new: &Path, place: &Path) -> io::Result<()> {
 }
 
 /// What belongs to one lineage in a data directory, the log first.
-fn parts(directory: &Path) -> [PathBuf; 5] {
-    let [lineage, notice, mark] = [lineage::FILE, notice::FILE, divergence::FILE].map(|name| directory.join(name));
-    [log_directory(directory), snapshot_directory(directory), lineage, notice, mark]
+fn parts(directory: &Path) -> [PathBuf; 6] {
+    let [lineage, notice, mark, drill] =
+        [lineage::FILE, notice::FILE, divergence::FILE, drill::FILE].map(|name| directory.join(name));
+    [log_directory(directory), snapshot_directory(directory), lineage, notice, mark, drill]
 }
 
 fn parent(path: &Path) -> &Path {

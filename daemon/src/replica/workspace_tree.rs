@@ -166,11 +166,9 @@ fn node(state: &State, id: &ClusterId, path: String, name: &str, depth: usize) -
     let known = state.tree().get(id);
     let content: Value =
         known.and_then(|node| serde_json::from_slice(&node.row.content.unpack()).ok()).unwrap_or_default();
-    let phase = if known.is_some() && id.as_str() != ROOT {
-        content["status"]["phase"].as_str().unwrap_or_default()
-    } else {
-        "Ready"
-    };
+    // The row of `root` has a phase only once its objects were lost.
+    let unnamed = if known.is_some() && id.as_str() != ROOT { "" } else { "Ready" };
+    let phase = content["status"]["phase"].as_str().unwrap_or(unnamed);
     Node {
         id: id.clone(),
         home: state.home_of(id).map(GroupId::to_string).unwrap_or_default(),

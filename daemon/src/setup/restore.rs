@@ -26,13 +26,14 @@ use crate::members::format;
 use crate::members::join::Contact;
 use crate::process::log;
 use crate::replica::bootstrap::founders;
+use crate::replica::drill;
 use crate::replica::first_start::MARK;
 use crate::replica::notice::Notice;
 use crate::replica::restore::{self as data, End};
 use crate::setup::config_text::{self, Membership};
 use crate::setup::machine::{Machine, MachineArgs};
 use crate::setup::restore_keys::{self, RestoreKeys};
-use crate::setup::survey::{Findings, Survey};
+use crate::setup::survey::{Consent, Findings, Survey};
 use crate::setup::up::parse_region;
 
 /// Flags of `hansed restore`.
@@ -61,16 +62,46 @@ pub(crate) struct RestoreArgs {
     /// trusted
     #[arg(long, value_name = "REVISION", default_value_t = 0)]
     above: u64,
-    /// Restore although another region still reaches a daemon of this one, or does not know this one
+    /// Restore although no other region responds. If the region is alive after all, this replaces it at the first contact
+    #[arg(long)]
+    alone: bool,
+    /// Restore although another region still reaches a daemon of this one, does not know this one, or none responds
     #[arg(long)]
     force: bool,
+    /// Test the backup: the region talks to no other daemon, starts nothing anywhere, and can never replace the living one
+    #[arg(long, conflicts_with_all = ["empty", "like"])]
+    drill: bool,
     #[command(flatten)]
     machine: MachineArgs,
+}
+
+impl RestoreArgs {
+    const fn consent(&self) -> Consent {
+        match (self.force, self.alone) {
+            (true, _) => Consent::Anything,
+            (false, true) => Consent::Silence,
+            (false, false) => Consent::Nothing,
+        }
+    }
+
+    /// Reads the backup, if there is one. With `--drill`, its state becomes that of a drill.
+    fn backup(&self, config: Option<&Config>) -> Result<Option<(Head, State)>> {
+        let Some(from) = &self.from else { return Ok(None) };
+        let (head, state) = data::read(from, config)?;
+        ensure!(
+            self.drill || !state.is_drill(),
+            "{} is the backup of a drill, which never becomes a living region: give --drill, or take a backup of the \
+             living region",
+            from.display()
+        );
+        Ok(Some((head, if self.drill { drill::marked(&state)? } else { state })))
+    }
 }
 
 const EXAMPLES: &str = "Examples:
   hansed restore --from eu.backup --root-dir admin --address eu-4.example.net
   hansed restore --from eu.backup --config /etc/hanse/hansed.toml
+  hansed restore --drill --from eu.backup --root-dir admin --address 127.0.0.1:7443 --data-dir drill
   hansed restore --empty --region eu --like us-1.toml --root-dir admin --address eu-4.example.net
 
 For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what \
@@ -98,21 +129,26 @@ async fn with_configuration(args: &RestoreArgs, path: &Path, like: Option<&Confi
 
     check_like(like, &config.federation)?;
     let _lock = data::claim(&config)?;
-    let backup = args.from.as_deref().map(|from| data::read(from, Some(&config))).transpose()?;
+    let backup = args.backup(Some(&config))?;
     let listed = like.into_iter().chain([&config]).flat_map(|file| &file.members).cloned();
     let known = listed.chain(backup.iter().flat_map(|(_, state)| neighbours(state)));
-    let others = distinct(known.filter(|member| member.region != config.region));
+    let is_removed = |region| backup.iter().any(|(_, state)| state.is_removed(&group_of(region)));
+    let known: Vec<Member> = known.filter(|member| !args.drill && member.region != config.region).collect();
+    let others = distinct(known.iter().filter(|member| !is_removed(&member.region)).cloned());
     let (federation, roots) = (config.federation.as_str(), key_files::roots(&config)?);
     let findings =
-        Survey { federation, region: &config.region, roots, others: &others, is_forced: args.force }.run().await?;
+        Survey { federation, region: &config.region, roots, others: &others, consent: args.consent() }.run().await?;
     let report = Box::pin(write_data(args, &config, backup, like, findings.notice)).await?;
     writeln!(io::stdout(), "{report}")?;
     Ok(data::what_next(&config, &mut io::stdout())?)
 }
 
 async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()> {
-    let backup = args.from.as_deref().map(|from| data::read(from, None)).transpose()?;
-    let lost = LostRegion::of(args.region.as_ref(), backup.as_ref(), like)?;
+    let backup = args.backup(None)?;
+    let mut lost = LostRegion::of(args.region.as_ref(), backup.as_ref(), like)?;
+    if args.drill {
+        (lost.others, lost.url) = (Vec::new(), None);
+    }
     let machine = args.machine.clone().machine(|_| format!("{}-1", lost.region))?;
     let url = machine.founding_url()?;
     let begun = earlier_attempt(&machine, &lost)?;
@@ -143,6 +179,10 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
         writeln!(io::stdout(), "  - {line}")?;
     }
     let next = machine.start()?.unwrap_or_else(|| "hanse status".to_owned());
+    if args.drill {
+        writeln!(io::stdout(), "next: {next}")?;
+        return Ok(drill::explain(&mut io::stdout())?);
+    }
     Ok(writeln!(
         io::stdout(),
         "next: {next}\nthen let other daemons join it (hanse token create, hansed join), and move {} offline again",
@@ -177,6 +217,9 @@ async fn write_data(
     let begun = Box::pin(data::restore(config, state, end, &clock, &SystemRandom)).await?;
     let region = &config.region;
     Ok(match head {
+        Some(Head { revision, workspaces, objects, .. }) if args.drill => format!(
+            "restored a drill of region {region} at revision {revision}: {workspaces} workspaces, {objects} objects\n{access}"
+        ),
         Some(Head { revision, workspaces, objects, .. }) => format!(
             "restored region {region} at revision {revision}: {workspaces} workspaces, {objects} objects\n\
              it goes on at revision {begun}; what came after the backup is lost\n{access}"
@@ -185,7 +228,7 @@ async fn write_data(
             "region {region} begins empty at revision {begun}\n\
              its workspaces come back from the other regions without their objects, with the condition ContentLost{}",
             if *region == config.founder {
-                "\nroot is founded again: apply its grants, types and exports, unless it had moved away"
+                "\nroot is founded again with ContentLost, unless it had moved away: `hanse status` tells what to type"
             } else {
                 ""
             }
@@ -322,7 +365,7 @@ fn load_root(directory: &Path) -> Result<Root> {
 async fn survey(args: &RestoreArgs, root: &Root, lost: &LostRegion) -> Result<Findings> {
     let LostRegion { federation, region, others, .. } = lost;
     let roots = vec![CertificateDer::from_pem_slice(root.certificate_pem().as_bytes())?.to_vec()];
-    let findings = Survey { federation, region, roots, others, is_forced: args.force }.run().await?;
+    let findings = Survey { federation, region, roots, others, consent: args.consent() }.run().await?;
     if let Some(error) = findings.distrust.as_ref().filter(|_| !findings.has_response) {
         let directory = args.root_dir.display();
         bail!(

@@ -3,6 +3,7 @@
 //! A restore signs a notice that stops whatever is left of the region. A backup may not know the region's present
 //! daemons or its latest lineage. The other regions do.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
@@ -30,8 +31,18 @@ pub(super) struct Survey<'a> {
     pub(super) roots: Vec<Vec<u8>>,
     /// Daemons of the other regions.
     pub(super) others: &'a [Member],
-    /// Whether the restore goes ahead whatever they say.
-    pub(super) is_forced: bool,
+    pub(super) consent: Consent,
+}
+
+/// What the operator lets a restore ignore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Consent {
+    /// Nothing.
+    Nothing,
+    /// That no other region responds.
+    Silence,
+    /// Whatever they say.
+    Anything,
 }
 
 /// The result of a [`Survey`].
@@ -49,12 +60,20 @@ impl Survey<'_> {
     /// Asks all daemons concurrently.
     ///
     /// # Errors
-    /// The region is alive, or none of the federation's. The message says what to do.
+    /// The region is alive or none of the federation's, or nobody tells. The message says what to do.
     pub(super) async fn run(&self) -> Result<Findings> {
         let begun = Instant::now();
         let (responses, distrust) = loop {
             let (responses, distrust) = self.ask().await;
-            match objection(self.region, &responses).filter(|_| !self.is_forced) {
+            let is_silent = responses.is_empty() && !self.others.is_empty();
+            if is_silent && self.consent == Consent::Nothing {
+                if distrust.is_none() && begun.elapsed() < SETTLE_MAX {
+                    sleep(LOOK_EVERY).await;
+                    continue;
+                }
+                bail!(self.silence(distrust.as_ref()));
+            }
+            match objection(self.region, &responses).filter(|_| self.consent != Consent::Anything) {
                 None => break (responses, distrust),
                 Some(why) if begun.elapsed() >= SETTLE_MAX || responses.iter().all(|(_, it)| !it.reaches) => bail!(why),
                 Some(_) => sleep(LOOK_EVERY).await,
@@ -66,6 +85,25 @@ impl Survey<'_> {
             .filter(|notice| notice.statement.region == *self.region)
             .reduce(|newest, notice| if notice.is_newer_than(&newest) { notice } else { newest });
         Ok(Findings { has_response, distrust, notice })
+    }
+
+    /// The reason not to restore while no other region responds.
+    fn silence(&self, distrust: Option<&JoinError>) -> String {
+        let (federation, region) = (self.federation, self.region);
+        if let Some(error) = distrust {
+            return format!(
+                "this machine holds another root than that of federation {federation} ({error}): give the right \
+                 --root-dir or --config"
+            );
+        }
+
+        let regions: BTreeSet<&str> = self.others.iter().map(|member| member.region.as_str()).collect();
+        format!(
+            "no other region responds ({}), so region {region} may be alive, and this restore would replace it at the \
+             first contact: to test a backup, give --drill; if the others have moved, give --like; if {region} is lost \
+             for certain, give --alone",
+            Vec::from_iter(regions).join(", ")
+        )
     }
 
     async fn ask(&self) -> (Vec<(&str, Exchanged)>, Option<JoinError>) {

@@ -38,11 +38,16 @@ impl Overview {
         Ok(json!(plan))
     }
 
-    /// The lineage of this daemon's data, and whether it leads and serves that lineage.
+    /// The lineage of this daemon's data, whether it leads and serves that lineage, and the newest that it knows.
     pub(super) fn lineage(&self) -> Value {
         let (fence, raft) = (self.forwarding.fence(), self.group.status());
-        let leads = *fence.is_serving.borrow() && raft.is_led && raft.leader == Some(raft.daemon);
+        let is_serving = *fence.is_serving.borrow() && self.group.successor().is_none();
+        let leads = is_serving && raft.is_led && raft.leader == Some(raft.daemon);
         let is_restarting = fence.restart.borrow().is_some();
-        json!({"lineage": raft.group, "leads": leads, "restarting": is_restarting, "url": self.config.api.url})
+        let newest = fence.own_notice().map(|notice| notice.statement);
+        let newest = newest.map(|statement| json!({"lineage": statement.lineage, "begun_by": statement.member.name}));
+        json!({
+            "lineage": raft.group, "leads": leads, "restarting": is_restarting, "url": self.config.api.url, "newest": newest,
+        })
     }
 }

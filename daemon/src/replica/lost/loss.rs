@@ -20,14 +20,12 @@ const FIRST: [&str; 6] = [
     "apibindings.apis.kcp.io",
     "workspacetypes.tenancy.kcp.io",
 ];
-/// A longer path is no name of a file; file systems allow 255 bytes.
-const PATH_BYTES_MAX: usize = 240;
 
 /// What one workspace has lost. The objects are shared with the state.
 #[derive(Debug)]
 pub(super) struct Loss {
     pub(super) cluster: ClusterId,
-    /// The workspace's path, or its id if it has none.
+    /// The workspace's path on the old disk, or its id if it has none.
     pub(super) path: String,
     /// The objects that were created or changed, in the order in which they are applied.
     pub(super) changed: Vec<(Key, Arc<Object>)>,
@@ -37,12 +35,9 @@ pub(super) struct Loss {
 }
 
 impl Loss {
-    /// The path with dots for colons, or else the id. Neither contains a dot, so no two workspaces have one name.
+    /// The file is named by the id, because the path may be another workspace's by now.
     pub(super) fn file_name(&self) -> String {
-        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        let fits = self.path.len() <= PATH_BYTES_MAX && self.path.chars().all(|c| is_plain(c) || c == ':');
-        let name = if fits { self.path.as_str() } else { self.cluster.as_str() };
-        format!("{}.yaml", name.replace(|c: char| !is_plain(c), "."))
+        format!("{}.yaml", self.cluster.as_str().replace(':', "."))
     }
 }
 

@@ -22,7 +22,7 @@ use proptest::prelude::{Just, Strategy, any};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value, json};
 
-use super::loss::{Loss, by_workspace};
+use super::loss::by_workspace;
 use super::trail::{TrailedMachine, is_own};
 use super::{LostArgs, lost, manifest};
 use crate::replica::home::StateSnapshot;
@@ -137,10 +137,9 @@ fn a_new_workspace_can_be_applied_and_a_moved_or_deleted_one_cannot() {
         Operation::FinishWorkspace { id: cluster("id-gone") },
     ];
     let files = files(["same", "moved", "ending", "gone"].map(create).into(), later);
-    assert_eq!(files.keys().collect::<Vec<_>>(), ["root.same.yaml", "root.yaml"]);
-    let (root, same) = (&files["root.yaml"], &files["root.same.yaml"]);
-    let new =
-        json!({"apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": "new"}, "spec": {}});
+    assert_eq!(files.keys().collect::<Vec<_>>(), ["id-same.yaml", "root.yaml"]);
+    let (root, same) = (&files["root.yaml"], &files["id-same.yaml"]);
+    let new = json!({"apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": "new", "uid": "id-new"}, "spec": {}});
     assert_eq!(objects(root), [new], "{root}");
     for says in ["# deleted: workspaces.tenancy.kcp.io/gone", ", to root:same:here\n", "its deletion had begun"] {
         assert!(root.contains(says), "{says}: {root}");
@@ -167,12 +166,16 @@ fn an_owner_is_left_out_only_if_it_gets_another_uid() {
 }
 
 #[test]
-fn a_path_that_is_no_name_of_a_file_gives_way_to_the_id() {
-    let long = format!("root{}", ":segment".repeat(40));
-    for (path, name) in [("root:a-1:b", "root.a-1.b.yaml"), (long.as_str(), "id.yaml"), ("root:../x", "id.yaml")] {
-        let (changed, deleted, moved) = Default::default();
-        assert_eq!(Loss { cluster: cluster("id"), path: path.to_owned(), changed, deleted, moved }.file_name(), name);
-    }
+fn a_new_binding_names_its_provider_by_id_and_an_old_one_keeps_its_path() {
+    let binding = |name: &str| {
+        let (spec, status) =
+            (json!({"reference": {"export": {"path": "root:a"}}}), json!({"apiExportClusterName": "id-a"}));
+        put_object("apibindings.apis.kcp.io", &json!({"metadata": {"name": name}, "spec": spec, "status": status}))
+    };
+    let files = files(vec![binding("old")], vec![binding("new"), binding("old")]);
+    let objects = objects(&files["root.yaml"]);
+    let paths: Vec<&Value> = objects.iter().map(|object| &object["spec"]["reference"]["export"]["path"]).collect();
+    assert_eq!(paths, ["id-a", "root:a"]);
 }
 
 fn text() -> impl Strategy<Value = String> {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use hanse_api_http::yaml;
+use hanse_schema::export::BINDINGS;
 use hanse_store::key::Key;
 use hanse_store::object::Object;
 use hanse_store::state::State;
@@ -41,14 +42,15 @@ const OF_SERVER_IN_WORKSPACE: [(&str, &[&str]); 4] = [
 /// Writes the file of one workspace.
 pub(super) fn write(out: &mut dyn Write, state: &State, trail: &Trail, loss: &Loss) -> io::Result<()> {
     let Loss { cluster, path, .. } = loss;
-    comment(
-        out,
-        &format!("Workspace {path} (logical cluster {cluster}): what changed after revision {}.", trail.after),
-    )?;
+    comment(out, &format!("Workspace {cluster} ({path} on this disk): what changed after revision {}.", trail.after))?;
     if state.home_of(cluster).is_none() {
         comment(out, "This workspace was deleted.")?;
     } else {
         comment(out, "Review it: the region may have newer writes. Apply it twice if it defines or binds a resource.")?;
+        comment(
+            out,
+            &format!("Apply it at URL/clusters/{cluster}, never by the path: another workspace may have that now."),
+        )?;
     }
     if let Some(resources) = trail.doubts.get(cluster) {
         comment(out, &format!("Deletions up to revision {} are unknown. There may be some in:", trail.listed_after))?;
@@ -64,9 +66,14 @@ pub(super) fn write(out: &mut dyn Write, state: &State, trail: &Trail, loss: &Lo
     let new_uids: BTreeSet<String> = new.filter_map(|(_, object)| object.uid()).collect();
     for (key, object) in &loss.changed {
         let objection = objection(state, trail, loss, key, object);
-        document(out, key, object, objection.as_deref(), &new_uids)?;
+        document(out, key, object, objection.as_deref(), &new_uids, trail.created.contains(key))?;
     }
     Ok(())
+}
+
+/// Whether the file has more than comments.
+pub(super) fn has_objects(state: &State, trail: &Trail, loss: &Loss) -> bool {
+    loss.changed.iter().any(|(key, object)| objection(state, trail, loss, key, object).is_none())
 }
 
 /// The line about a deletion or a move.
@@ -103,6 +110,7 @@ fn document(
     object: &Object,
     objection: Option<&str>,
     new_uids: &BTreeSet<String>,
+    is_created: bool,
 ) -> io::Result<()> {
     let bytes = object.bytes();
     let mut value: Value = serde_json::from_slice(&bytes)
@@ -120,6 +128,17 @@ fn document(
     remove(&mut value, &OF_SERVER);
     if key.resource() == WORKSPACES {
         remove(&mut value, &OF_SERVER_IN_WORKSPACE);
+        // With its uid it changes no other workspace that has taken its name. A creation ignores the uid.
+        if let Some(uid) = object.uid() {
+            value["metadata"]["uid"] = uid.into();
+        }
+    }
+    // The path of a new binding may lead to another provider by now. That of an existing one cannot change.
+    if key.resource() == BINDINGS && is_created {
+        let provider = value["status"]["apiExportClusterName"].clone();
+        if let Some(path) = value.pointer_mut("/spec/reference/export/path").filter(|_| provider.is_string()) {
+            *path = provider;
+        }
     }
     let text = yaml::from_json(value.to_string().as_bytes()).map_err(|error| io::Error::other(format!("{error:?}")))?;
     let Some(objection) = objection else { return out.write_all(&text) };
