@@ -37,7 +37,7 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         region: Option<String>,
     },
-    /// Back up one workspace
+    /// Back up one workspace, or `root`
     #[command(
         after_help = "Examples:\n  hanse backup workspace root:org --to org.backup\n  hanse backup workspace root:org --recursive --to org.backup\n\nRestore it, beside the old one or instead of it, with `hanse restore workspace`."
     )]
@@ -157,7 +157,7 @@ impl BackupCommand {
 }
 
 /// Looks up the home region of a workspace.
-fn home(client: &Client, path: &str) -> Result<String, ClientError> {
+pub(crate) fn home(client: &Client, path: &str) -> Result<String, ClientError> {
     let page = client.ask(&json!({"request": "tree", "path": path}))?;
     let home = page.pointer("/nodes/0/home").and_then(Value::as_str);
     home.map(str::to_owned)

@@ -23,6 +23,8 @@ pub(crate) struct Client {
     first: Vec<PathBuf>,
     /// Replaces the sockets.
     remote: Option<Remote>,
+    /// The reason why no socket may be used.
+    conflict: Option<String>,
 }
 
 /// The error of a command. The messages say what to type next.
@@ -149,12 +151,17 @@ impl ClientError {
 impl Client {
     /// Creates a client for one socket, or else for the first daemon in the directory that responds.
     pub(crate) fn new(socket: Option<PathBuf>, data_dir: PathBuf) -> Self {
-        Self { socket, data_dir, first: Vec::new(), remote: None }
+        Self { socket, data_dir, first: Vec::new(), remote: None, conflict: None }
     }
 
     /// Returns a client that uses the API instead, if there is a `remote`.
     pub(crate) fn or_remote(&self, remote: Option<Remote>) -> Self {
         Self { remote, ..self.clone() }
+    }
+
+    /// Returns a client that uses no socket, and refuses with this message instead, if there is one.
+    pub(crate) fn unless(self, conflict: Option<String>) -> Self {
+        Self { conflict, ..self }
     }
 
     /// Whether requests go through the API.
@@ -330,6 +337,9 @@ impl Client {
 
     /// The sockets to try, in order.
     fn sockets(&self) -> Result<Vec<PathBuf>, ClientError> {
+        if let Some(why) = &self.conflict {
+            return Err(ClientError::Refused(why.clone()));
+        }
         let sockets: Vec<_> = match &self.socket {
             Some(socket) => vec![socket.clone()],
             None => {
@@ -416,7 +426,7 @@ pub(crate) fn read<T: DeserializeOwned>(answer: &Value) -> Result<T, ClientError
     Ok(T::deserialize(answer)?)
 }
 
-/// The directory's own socket, then those one level below, sorted.
+/// The directory's own socket, then those one level below, sorted. A drill beside other daemons is left out.
 fn sockets_in(directory: &Path) -> Vec<PathBuf> {
     let mut sockets: Vec<PathBuf> = fs::read_dir(directory)
         .into_iter()
@@ -426,6 +436,10 @@ fn sockets_in(directory: &Path) -> Vec<PathBuf> {
         .filter(|path| path.exists())
         .collect();
     sockets.sort_by_key(|path| (path.components().count(), path.clone()));
+    let is_living = |socket: &PathBuf| !socket.with_file_name(DRILL_MARK).exists();
+    if sockets.iter().any(is_living) {
+        sockets.retain(is_living);
+    }
     sockets
 }
 
@@ -459,6 +473,8 @@ fn line_of(stream: &mut BufReader<UnixStream>) -> io::Result<String> {
 }
 
 const SOCKET: &str = "admin.sock";
+/// The file that marks the data of a drill, from the directory of its socket.
+const DRILL_MARK: &str = "data/drill";
 /// The read-only requests, which may be retried on one daemon after another.
 const QUESTIONS: [&str; 11] =
     ["status", "lineage", "tree", "explain", "debug", "version", "members", "tokens", "regions", "people", "review"];

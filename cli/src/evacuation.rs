@@ -79,6 +79,7 @@ impl Evacuation {
         if !regions.iter().any(|region| region["region"] == *name) {
             return Err(ClientError::Refused(format!("there is no region {name}: look at `hanse region`")));
         }
+        self.expect_one_federation(client)?;
         if self.undo {
             self.cordon(false)?;
             let data = json!({"region": name, "cordoned": false});
@@ -99,6 +100,23 @@ impl Evacuation {
             }
             run.pass(&fresh);
         }
+    }
+
+    /// Checks that the kubeconfig leads to the federation of the admin socket. A daemon of 0.2.0 does not tell.
+    fn expect_one_federation(&self, client: &Client) -> Result<(), ClientError> {
+        let of_socket = client.ask(&json!({"request": "status"}))?["federation"].take();
+        let of_api = self.kube.get("/admin/status").unwrap_or_default()["federation"].take();
+        if of_api.is_null() || of_api == of_socket {
+            return Ok(());
+        }
+
+        Err(ClientError::Refused(format!(
+            "the kubeconfig leads to federation {} at {}, and the admin socket to federation {}: give a --kubeconfig and a \
+             --data-dir of the same one",
+            text(&of_api),
+            self.kube.reached()?.server().0,
+            text(&of_socket)
+        )))
     }
 
     fn cordon(&self, is_wanted: bool) -> Result<(), ClientError> {

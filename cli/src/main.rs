@@ -29,6 +29,7 @@ mod holdings;
 mod kube;
 mod kubeconfig;
 mod kubeconfig_command;
+mod local_federation;
 mod login;
 mod members;
 mod output;
@@ -76,7 +77,7 @@ struct Arguments {
     /// Admin socket of the daemon to ask
     #[arg(long, global = true, help_heading = "Global options", value_name = "PATH", env = "HANSE_SOCKET")]
     socket: Option<PathBuf>,
-    /// Directory of `hansed up`, or of one daemon: the first daemon in it that answers is asked. Overrides HANSE_SOCKET. Without ./hanse-data, the installed daemon is asked
+    /// Directory of `hansed up`, or of one daemon: the first daemon in it that answers is asked. Overrides HANSE_SOCKET. Without ./hanse-data, the installed daemon is asked. A KUBECONFIG of another federation goes before both defaults
     #[arg(
         long,
         global = true,
@@ -94,6 +95,9 @@ struct Arguments {
     /// Set if the command goes through the API.
     #[arg(skip)]
     remote: Option<remote::Remote>,
+    /// Set if no admin socket may be used, because `KUBECONFIG` names another federation than the default directory.
+    #[arg(skip)]
+    conflict: Option<String>,
 }
 
 impl Arguments {
@@ -112,7 +116,12 @@ impl Arguments {
         // The package makes the state directory also on a machine that runs no daemon.
         let is_unused =
             arguments.data_dir == Path::new(STATE_DIRECTORY) && matches!(Path::new(INSTALLED).try_exists(), Ok(false));
-        let is_local = !is_default || arguments.socket.is_some() || arguments.data_dir.exists() && !is_unused;
+        let (is_given, is_found) =
+            (!is_default || arguments.socket.is_some(), arguments.data_dir.exists() && !is_unused);
+        if is_found && !is_given {
+            arguments.conflict = local_federation::conflict(&arguments.data_dir);
+        }
+        let is_local = is_given || (is_found && arguments.conflict.is_none());
         arguments.remote = remote::Remote::chosen(&matches, is_local).map_err(|error| error.format(&mut command))?;
         Ok(arguments)
     }
@@ -312,6 +321,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: &Arguments) -> Result<End, ClientError> {
     let client = Client::new(arguments.socket.clone(), arguments.data_dir.clone()).or_remote(arguments.remote.clone());
+    let client = client.unless(arguments.conflict.clone());
     let form = arguments.output;
     let (as_json, show) = (form.is_data(), |text: &str| output::show(&form.rewritten(text)));
     match &arguments.command {

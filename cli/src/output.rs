@@ -87,6 +87,14 @@ pub(crate) fn say(line: &str) {
     drop(write(&mut io::stderr(), &format!("{}\n", one_line(line))));
 }
 
+/// Asks on the standard error, and reads the answer.
+pub(crate) fn agrees(question: &str) -> io::Result<bool> {
+    write!(io::stderr(), "{} [yes/no] ", printable(question))?;
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

@@ -1,5 +1,7 @@
 //! `hanse region`: the regions of the federation.
 
+mod confirmation;
+
 use clap::Subcommand;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -69,6 +71,7 @@ docs/operate/disaster.md tells the rest.")]
     /// Remove a region from the federation for ever, with its name
     ///
     /// Only the region that holds `root` can remove one for all. It refuses while workspaces are at home in the region.
+    /// With --force or --only-here it asks first if the region still answers. A removed region stops serving.
     #[command(after_help = "Examples:
   hanse region remove ap
   hanse region remove ap --force     a region that is lost, with its workspaces
@@ -87,6 +90,9 @@ When the region of `root` is lost for good, at a daemon of each region that is l
         /// With --only-here: the region that forgets it, where daemons of several answer in the data directory
         #[arg(long, value_name = "REGION", requires = "only_here")]
         region: Option<String>,
+        /// Do not ask, although the region still answers
+        #[arg(long, short)]
+        yes: bool,
     },
 }
 
@@ -161,13 +167,17 @@ pub(crate) fn run(client: &Client, verb: Option<&Verb>, as_json: bool) -> Result
         Some(Verb::Distrust { name }) => distrust::run(&founders(client)?, name, as_json),
         Some(Verb::Takeover { name, yes }) => takeover::run(client, name.as_deref(), *yes, as_json),
         Some(Verb::Drain(evacuation)) => evacuation.run(client, as_json),
-        Some(Verb::Remove { name, force, only_here, region }) => {
+        Some(Verb::Remove { name, force, only_here, region, yes }) => {
+            let needs_confirmation = (*force || *only_here) && !yes;
             // `--only-here` goes to a daemon of the affected region, not to one of the region of `root`.
             let (client, force) = if *only_here {
                 (client.of_region(region.as_deref())?, json!("only-here"))
             } else {
                 (founders(client)?, json!(force))
             };
+            if needs_confirmation {
+                confirmation::expect_lost_or_confirmed(&client, name, *only_here)?;
+            }
             let answer = client.ask(&json!({"request": "remove-region", "name": name, "force": force}))?;
             Ok(if as_json { format!("{answer:#}\n") } else { removed(name, &answer) })
         }

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::client::ClientError;
 use crate::kube::{Kube, admin, escaped, unless};
+use crate::output::say;
 
 /// The commands whose requests the API serves.
 const COMMANDS: [&str; 9] = ["status", "tree", "explain", "members", "backup", "restore", "review", "user", "issuer"];
@@ -81,7 +82,7 @@ impl Remote {
                 Ok((own, _)) => Ok(own),
                 Err(ClientError::NoResponse { server, why }) => Err(ClientError::Refused(format!(
                     "no response from {server}: {why}: this command acts on the context's region; for another one, \
-                     give --region NAME"
+                     give --region NAME; if it has another address now, type `hanse kubeconfig update`"
                 ))),
                 Err(error) => Err(error),
             };
@@ -91,7 +92,7 @@ impl Remote {
         if its_region == region {
             return Ok(reached);
         }
-        let (named, its_region) = Self::connect(self.kube.via(region)?)?;
+        let (named, its_region) = self.connect_to(region)?;
         if its_region != region {
             return Err(ClientError::Refused(format!(
                 "the address of region {region} leads to region {its_region}: type `hanse kubeconfig update`, or give \
@@ -99,6 +100,30 @@ impl Remote {
             )));
         }
         Ok(named)
+    }
+
+    /// Connects to a region at the kubeconfig's address, or else at the one that the federation knows now. A takeover or a
+    /// restore may have changed it.
+    fn connect_to(&self, region: &str) -> Result<(Self, String), ClientError> {
+        let noted = self.kube.via(region)?;
+        let failure = match Self::connect(noted.clone()) {
+            Ok(connected) => return Ok(connected),
+            Err(failure) => failure,
+        };
+
+        let former = noted.reached()?.server().0.to_owned();
+        let mut current = self.kube.regions().unwrap_or_default().into_iter();
+        let Some(moved) = current.find(|other| other.name == region && other.server != former) else {
+            return Err(ClientError::Refused(format!(
+                "region {region} cannot be asked: {failure}; if it has another address now, type `hanse kubeconfig update`"
+            )));
+        };
+
+        say(&format!(
+            "Warning: region {region} is at {} now, and no longer at {former}: type `hanse kubeconfig update`",
+            moved.server
+        ));
+        Self::connect(self.kube.only_at(&self.kube.context()?.at(&moved)?))
     }
 
     /// Asks the only server of `kube` for its daemon. Also returns that daemon's region.

@@ -1,12 +1,13 @@
 //! `hanse region takeover`: makes a standby its region.
 
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
+use crate::output::agrees;
 
 /// The daemon reads its whole log and writes a snapshot before it serves again.
 const RESTART_MAX: Duration = Duration::from_secs(600);
@@ -31,6 +32,23 @@ struct Lineage {
     leads: bool,
     restarting: bool,
     url: String,
+    /// The newest lineage that the daemon has heard of.
+    #[serde(default)]
+    newest: Option<Newest>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Newest {
+    lineage: String,
+    begun_by: String,
+}
+
+impl Lineage {
+    /// The other daemon that has begun a lineage since `before`.
+    fn rival(&self, before: &Self, own_name: &str) -> Option<&str> {
+        let newest = self.newest.as_ref().filter(|newest| newest.lineage != before.lineage)?;
+        (newest.begun_by != own_name).then_some(&newest.begun_by)
+    }
 }
 
 impl Plan {
@@ -78,7 +96,8 @@ pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: boo
     let said =
         if as_json { write!(io::stderr(), "{}", plan.describe()) } else { write!(io::stdout(), "{}", plan.describe()) };
     said.map_err(ClientError::Output)?;
-    if !yes && !agrees(&plan).map_err(ClientError::Output)? {
+    let question = format!("make {} region {region}? This cannot be undone.", plan.name);
+    if !yes && !agrees(&question).map_err(ClientError::Output)? {
         return Err(ClientError::Refused("nothing was changed: answer yes, or give --yes".to_owned()));
     }
     let before: Lineage = client::read(&standby.ask(&json!({"request": "lineage"}))?)?;
@@ -111,13 +130,6 @@ fn choose(client: &Client, region: &str) -> Result<(Client, Value), ClientError>
     Err(refusal.unwrap_or_else(|| client.no_region(region)))
 }
 
-fn agrees(plan: &Plan) -> io::Result<bool> {
-    write!(io::stderr(), "make {} region {}? This cannot be undone. [yes/no] ", plan.name, plan.region)?;
-    let mut line = String::new();
-    io::stdin().lock().read_line(&mut line)?;
-    Ok(matches!(line.trim().to_lowercase().as_str(), "y" | "yes"))
-}
-
 /// Waits until the daemon leads a new lineage.
 fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage, ClientError> {
     let begun = Instant::now();
@@ -130,6 +142,13 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
     while begun.elapsed() < RESTART_MAX {
         // The daemon does not respond while it restarts.
         let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
+        if let Some(rival) = now.as_ref().ok().and_then(|now| now.rival(before, &plan.name)) {
+            return Err(ClientError::Refused(format!(
+                "{rival} has taken region {} over at the same time, and counts: do not type this again; `hanse status` there \
+                 shows whether {} follows it",
+                plan.region, plan.name
+            )));
+        }
         match now {
             Ok(now) if now.lineage == before.lineage && !now.restarting => return Err(failed("has not taken over")),
             Ok(now) if now.lineage != before.lineage && now.leads => return Ok(now),

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use hanse_tests::federation::Federation;
 use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
-use crate::members::{hanse, refused, typed, until};
+use crate::members::{found, hanse, hansed, refused, typed, until};
 use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, names, runtime, workspace};
 
 fn has(list: &Value, name: &str) -> bool {
@@ -138,5 +138,108 @@ fn a_region_that_was_away_finds_the_lineage_after_its_first_daemon_has_left() ->
         eventually("ap finds eu", &federation.client("ap-1")?, CONFIGMAPS, |list| has(list, "after")).await
     })?;
     ensure!(federation.panics()?.is_empty(), "{:?}", federation.panics()?);
+    federation.stop()
+}
+
+/// Lets `eu-2` take `eu` over.
+async fn taken_over() -> Result<Federation> {
+    let mut federation = Federation::up_with("eu,us", &["--standby", "eu=us"])?;
+    write(&federation, "before", "us-1", "eu-2").await?;
+    federation.kill("eu-1")?;
+    hanse(&federation, "region takeover eu --yes")?;
+    eventually("us finds eu", &federation.client("us-1")?, CONFIGMAPS, |list| has(list, "before")).await?;
+    Ok(federation)
+}
+
+#[test]
+#[ignore = "slow: a takeover"]
+fn a_backup_through_another_region_finds_the_new_address_and_names_the_update() -> Result<()> {
+    runtime()?.block_on(async {
+        let federation = taken_over().await?;
+        // Without the balancer of `hansed up`, the region's address was that of its lost daemon.
+        let regions = federation.client("us-1")?.get("/access/regions").await?.ok()?;
+        let balancer = regions["items"][0]["server"].as_str().context("eu has an address")?;
+        let (path, lost) =
+            (federation.path().join("kubeconfig"), format!("https://{}", federation.access("eu-1")?.address));
+        fs::write(&path, fs::read_to_string(&path)?.replace(balancer, &lost))?;
+
+        let line = "backup region --region eu --kubeconfig kubeconfig --context us --to eu.backup";
+        let (is_ok, out, err) = typed("hanse", &federation, line)?;
+        ensure!(is_ok && out.contains("region eu") && err.contains("hanse kubeconfig update"), "{out}{err}");
+        let status = federation.status("us-1")?;
+        ensure!(!status["findings"].to_string().contains("still serving"), "{status}");
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "slow: a takeover, a new root and a new region"]
+fn after_a_new_root_a_region_that_joins_accepts_the_notice_of_an_earlier_takeover() -> Result<()> {
+    runtime()?.block_on(async {
+        let mut federation = taken_over().await?;
+        federation.kill_all()?;
+        let (id, directory) = (federation_id(&federation)?, federation.path().to_owned());
+        hansed(&federation, "up --prepare-only --regions eu --data-dir new")?;
+        for file in ["root.crt", "root.key"] {
+            fs::copy(directory.join("new/pki").join(file), directory.join("pki").join(file))?;
+        }
+
+        for (region, daemon) in [("eu", "eu-2"), ("us", "us-1")] {
+            hansed(
+                &federation,
+                &format!("authority --root-dir new/pki --federation {id} --region {region} --out {daemon}.pem"),
+            )?;
+            let pem = fs::read_to_string(directory.join(format!("{daemon}.pem")))?;
+            let (certificate, key) = pem.split_at(pem.find("-----BEGIN PRIVATE").context("it has a key")?);
+            let config: toml::Table = fs::read_to_string(directory.join(daemon).join("hansed.toml"))?.parse()?;
+            let path = |key: &str| directory.join(daemon).join(config["peers"][key].as_str().unwrap_or_default());
+            fs::write(path("authority_certificate"), certificate)?;
+            fs::write(path("authority_key"), key)?;
+            fs::copy(directory.join("new/pki/root.crt"), path("ca"))?;
+            fs::remove_file(path("certificate"))?;
+        }
+        fs::remove_dir_all(directory.join("new"))?;
+        for daemon in ["eu-2", "us-1"] {
+            federation.start(daemon)?;
+            federation.ready(daemon).await?;
+        }
+
+        found(&mut federation, "ap")?;
+        until("ap has the notice", || {
+            Ok(fs::read_to_string(directory.join("ap-1/hansed.log"))?.contains("a region has a new lineage"))
+        })
+    })
+}
+
+fn federation_id(federation: &Federation) -> Result<String> {
+    let config: toml::Table = fs::read_to_string(federation.path().join("us-1/hansed.toml"))?.parse()?;
+    Ok(config["federation"].as_str().context("it names its federation")?.to_owned())
+}
+
+#[test]
+#[ignore = "slow: two takeovers"]
+fn of_two_takeovers_at_once_both_commands_end() -> Result<()> {
+    let mut federation = Federation::up_with("eu,us", &["--standby", "eu=us", "--standby", "eu=ap"])?;
+    runtime()?.block_on(async {
+        write(&federation, "before", "eu-2", "eu-3").await?;
+        let end =
+            |daemon: usize| anyhow::Ok(federation.status("us-1")?["regions"][0]["daemons"][daemon]["last_log"].clone());
+        until("both standbys have the whole log", || anyhow::Ok([end(1)?, end(2)?] == [end(0)?, end(0)?]))?;
+        federation.kill("eu-1")
+    })?;
+
+    let take_over =
+        |daemon: &str| typed("hanse", &federation, &format!("--socket {daemon}/admin.sock region takeover eu --yes"));
+    let ends = std::thread::scope(|scope| {
+        ["eu-2", "eu-3"].map(|daemon| scope.spawn(move || take_over(daemon))).map(|command| command.join())
+    });
+    let mut winners = 0;
+    for end in ends {
+        let (is_ok, out, err) = end.ok().context("the command's thread has panicked")??;
+        println!("{out}{err}");
+        ensure!(is_ok || err.starts_with("hanse: "), "the command does not end by itself: {out}{err}");
+        winners += usize::from(is_ok);
+    }
+    ensure!(winners > 0);
     federation.stop()
 }

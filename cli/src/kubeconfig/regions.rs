@@ -43,6 +43,11 @@ impl Context {
         if self.has_authority() { noted(&self.cluster) } else { Vec::new() }
     }
 
+    /// Whether the context names a workspace or lists regions, which that of a plain cluster does not.
+    pub(crate) fn is_of_federation(&self) -> bool {
+        !self.place().is_empty() || !noted(&self.cluster).is_empty()
+    }
+
     /// The same user and workspace at a region.
     ///
     /// # Errors
