@@ -1,5 +1,8 @@
 //! The harness itself: it breaks a small cluster for a few seconds, and leaves nothing behind, whatever happens to it.
 
+#[path = "smoke/narrow.rs"]
+mod narrow;
+
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 
 use crate::config::GroupConfig;
 use crate::consensus::{Entry, Kind, LogId, Membership, Payload, Runtime, log_id};
-use crate::distance;
+use crate::distance::{self, Distances};
 use crate::error::{Failure, ProposeError, ReadError, StartError};
 use crate::frame::Request;
 use crate::log::{Log, lock};
@@ -93,9 +93,11 @@ impl Group {
             other_group: watch::Sender::new(None),
             daemon: config.daemon,
             append_wait: Duration::from_millis(config.election_ms_max.saturating_mul(3)).max(APPEND_WAIT_MIN),
+            heartbeat_wait: Duration::from_millis(config.election_ms_max),
+            transfers: watch::Sender::new(()),
             snapshot_idle: config.limits.snapshot_idle,
             held: Arc::default(),
-            distances: Arc::default(),
+            distances: Arc::new(Distances::new(Duration::from_millis(config.heartbeat_ms))),
         };
         let storage = Storage { log: log.clone(), message_bytes_max: config.limits.message_bytes_max };
         let engine = engine_config(&config)?;
@@ -554,7 +556,9 @@ fn followers(
     let status = |daemon: &DaemonId, matched: Option<LogId>| {
         let heard = heard(daemon).map(|heard| heard.elapsed());
         // `heard` counts from the request, and the next one waits for its response.
-        let live_max = live_max + 2 * replica.links.distances.round_trip(*daemon).unwrap_or_default();
+        let live_max = live_max + 2 * replica.links.round_trip(*daemon);
+        let lag = last.next_index().saturating_sub(matched.next_index());
+        let lag_age = (lag > 0).then(|| lock(&replica.entry_times).age_after(matched.map(|id| id.index)));
         FollowerStatus {
             matched: matched.map(|id| LogIndex(id.index)),
             lag: last.next_index().saturating_sub(matched.next_index()),

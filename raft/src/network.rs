@@ -15,6 +15,7 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::consensus::{CommittedLeaderId, Kind, LogId, Membership, Vote};
 use crate::distance::Distances;
@@ -22,6 +23,12 @@ use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead};
 use crate::log::lock;
 use crate::snapshot_file::FileReader;
 use crate::snapshots::SnapshotData;
+
+/// A larger request does not fit into the first flight of a link, so its time depends on the link's bandwidth.
+pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 8 << 10;
+
+/// The largest command takes this long at 20 kbit/s.
+const TRANSFER_MAX: Duration = Duration::from_secs(3_600);
 
 /// The transport to the group's other replicas.
 #[derive(Clone)]
@@ -33,6 +40,10 @@ pub(crate) struct Links {
     pub(crate) daemon: DaemonId,
     /// The timeout for an append with entries. The follower syncs its disk before it responds.
     pub(crate) append_wait: Duration,
+    /// The timeout for a heartbeat, before the pace stretches it: the lease, after which its response is of no use.
+    pub(crate) heartbeat_wait: Duration,
+    /// Each large request holds a receiver while it is on its way.
+    pub(crate) transfers: watch::Sender<()>,
     /// The idle timeout of a snapshot transfer.
     pub(crate) snapshot_idle: Duration,
     /// The entries that followers have acknowledged as durable while this replica led.
@@ -68,13 +79,30 @@ impl Links {
 
     /// `wait`, and the time that a request to the daemon spends on the way, with room for one retransmission.
     fn timeout(&self, to: DaemonId, wait: Duration) -> Duration {
-        wait + 2 * self.distances.round_trip(to).unwrap_or_default()
+        wait + 2 * self.round_trip(to)
     }
 
-    /// Sends a request and waits for its response. The daemon may take `wait` to handle it.
+    /// The round trip to a daemon, with the queues on the way if the transport knows them.
+    pub(crate) fn round_trip(&self, to: DaemonId) -> Duration {
+        self.distances.round_trip(to).max(self.net.round_trip(to)).unwrap_or_default()
+    }
+
+    /// Whether a large request is on its way to any member.
+    pub(crate) fn is_transferring(&self) -> bool {
+        self.transfers.receiver_count() > 0
+    }
+
+    /// Sends a request and waits for its response. The daemon may take `wait` to handle it. A large request may take
+    /// any time to arrive, while it makes progress.
     pub(crate) async fn ask(&self, to: DaemonId, request: &Request, wait: Duration) -> Result<Response, NetError> {
         let frame = request.encode(&self.address(to));
-        let response = self.net.call(to, frame, self.timeout(to, wait)).await?;
+        let time_limit = self.timeout(to, wait);
+        let response = if frame.len() > SMALL_REQUEST_BYTES_MAX {
+            let _transfer = self.transfers.subscribe();
+            self.net.call_large(to, frame, time_limit).await?
+        } else {
+            self.net.call(to, frame, time_limit).await?
+        };
         let response = Response::decode(response);
         if let Ok(Response::Refused(Refusal::Group, name)) = &response {
             self.spoke_of(GroupId::new(name.as_str()).ok());
@@ -110,9 +138,9 @@ pub(crate) struct Peer {
 impl Peer {
     async fn ask(&self, request: &Request, kind: RPCTypes, wait: Duration) -> Result<Response, RPCError<Kind>> {
         // The transport enforces the timeout; this one only guards against a transport that does not.
-        let response =
-            tokio::time::timeout(self.links.timeout(self.target, wait) * 2, self.links.ask(self.target, request, wait))
-                .await;
+        let has_entries = matches!(request, Request::Append(append) if !append.entries.is_empty());
+        let guard = if has_entries { TRANSFER_MAX } else { self.links.timeout(self.target, wait) * 2 };
+        let response = tokio::time::timeout(guard, self.links.ask(self.target, request, wait)).await;
         match response {
             Ok(Ok(Response::Refused(refusal, text))) => {
                 Err(Unreachable::from_string(format!("daemon {} refuses: {refusal:?}: {text}", self.target)).into())
@@ -158,9 +186,12 @@ impl RaftNetworkV2<Kind> for Peer {
     async fn append_entries(
         &mut self,
         append: AppendEntriesRequest<Kind>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<AppendResult<Kind>, RPCError<Kind>> {
-        let wait = if append.entries.is_empty() { option.soft_ttl() } else { self.links.append_wait };
+        // openraft accepts a late response to a heartbeat. One that was cut off could not renew the lease.
+        let heartbeat_wait = self.links.distances.pace.stretch(self.links.heartbeat_wait);
+        let wait = if append.entries.is_empty() { heartbeat_wait } else { self.links.append_wait };
+        let sent = Instant::now();
         let (vote, previous, term) = (append.vote, append.prev_log_id, append.vote.leader_id.term);
         let last = append.entries.last().map(|entry| entry.log_id);
         // Read before the request: acknowledgements may advance while it is in flight, and a late response describes an
@@ -170,6 +201,9 @@ impl RaftNetworkV2<Kind> for Peer {
         else {
             return Err(self.unfit());
         };
+        if last.is_none() {
+            self.links.distances.note_heartbeat(self.target, sent.elapsed(), self.links.net.round_trip(self.target));
+        }
         let held = match (appended, previous) {
             (Appended::Success, _) => last.or(previous),
             (Appended::PartialSuccess(held), _) if (previous..=last.or(previous)).contains(&held) => held,

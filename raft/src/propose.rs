@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use crate::consensus::Commands;
 use crate::error::ProposeError;
 use crate::frame::{Request, Response};
-use crate::replica::{Attempt, Replica, Route};
+use crate::network::SMALL_REQUEST_BYTES_MAX;
+use crate::replica::{Attempt, OUTCOME_WAITS_MAX, Replica, Route};
 
 /// A command that was applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,7 +163,8 @@ async fn replaced(replica: &Replica, leader: DaemonId) {
 async fn forward(replica: &Replica, leader: DaemonId, commands: &Commands) -> Attempt {
     let request = Request::Forward(commands.0.to_vec());
     // The leader responds within its own `outcome_wait`; the round trip adds a little.
-    let wait = replica.config.limits.outcome_wait + replica.links.append_wait;
+    let waits = if commands.bytes() > SMALL_REQUEST_BYTES_MAX { OUTCOME_WAITS_MAX } else { 1 };
+    let wait = replica.config.limits.outcome_wait * waits + replica.links.append_wait;
     let response = tokio::select! {
         biased;
         response = replica.unless_closing(replica.links.ask(leader, &request, wait)) => response,

@@ -25,6 +25,9 @@ use crate::snapshots::Snapshots;
 use crate::state::StateMachine;
 use crate::status::{DiskCondition, Leadership};
 
+/// While large entries cross a slow link, a write waits up to this many times `outcome_wait`.
+pub(crate) const OUTCOME_WAITS_MAX: u32 = 5;
+
 /// A running replica.
 pub(crate) struct Replica {
     pub(crate) config: GroupConfig,
@@ -231,8 +234,7 @@ impl Replica {
         if self.hindrance().is_some() {
             return Attempt::Again;
         }
-        let wait = self.config.limits.outcome_wait;
-        let write = self.unless_closing(timeout(wait, self.raft.client_write(commands)));
+        let write = self.unless_closing(self.within_outcome_wait(self.raft.client_write(commands)));
         let write = tokio::select! {
             write = write => write,
             () = self.given_up() => {
@@ -247,7 +249,22 @@ impl Replica {
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Attempt::Again,
             Ok(Err(error)) => Attempt::Unknown(error.to_string()),
-            Err(_elapsed) => Attempt::Unknown(format!("not applied within {} ms", wait.as_millis())),
+            Err(waited) => Attempt::Unknown(format!("not applied within {} ms", waited.as_millis())),
+        }
+    }
+
+    /// Waits for a write, and longer while large entries are on their way. The error is the time that it has waited.
+    async fn within_outcome_wait<T>(&self, write: impl Future<Output = T>) -> Result<T, Duration> {
+        let (mut write, wait) = (std::pin::pin!(write), self.config.limits.outcome_wait);
+        let mut waits = 0;
+        loop {
+            if let Ok(outcome) = timeout(wait, &mut write).await {
+                return Ok(outcome);
+            }
+            waits += 1;
+            if waits == OUTCOME_WAITS_MAX || !self.links.is_transferring() {
+                return Err(wait * waits);
+            }
         }
     }
 

@@ -109,6 +109,7 @@ async fn execute(replica: &Replica, from: DaemonId, request: Request) -> Respons
                 return stopped(rewritten(replica, entry));
             }
             replica.hear(append.vote);
+            replica.links.distances.note_leader(replica.links.net.round_trip(from));
             let last = append.last_log_id();
             Response::Append(match replica.raft.append_entries(append).await {
                 Ok(Ok(held)) if held == last => Appended::Success,

@@ -304,6 +304,15 @@ impl Mesh {
         })
     }
 
+    /// The smoothed round trip of the control link to a peer; `None` while there is no link.
+    #[must_use]
+    pub fn round_trip(&self, to: DaemonId) -> Option<Duration> {
+        match &*self.inner.directory.view(to, Class::Control)?.borrow() {
+            View::Up { newest, .. } => Some(newest.connection.rtt()),
+            View::Dialing | View::Down { .. } => None,
+        }
+    }
+
     /// The links to all peers, in the order of their ids.
     #[must_use]
     pub fn links(&self) -> Vec<LinkStatus> {

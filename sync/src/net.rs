@@ -3,6 +3,8 @@
 //! A call is one frame each way on [`StreamKind::Raft`]. An upload uses [`StreamKind::RaftUpload`]: a header frame, then raw bytes
 //! to the end of the stream, then one frame back. The serving side may respond to an upload early; the rest is then not
 //! sent.
+//!
+//! A large call is the same on the wire, but has no deadline until the peer has acknowledged the whole request.
 
 use std::io::Read;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use bytes::Bytes;
 use hanse_base::id::DaemonId;
 use hanse_base::net::{BoxFuture, Net, NetError};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::error::LinkError;
 use crate::mesh::Mesh;
@@ -19,6 +21,9 @@ use crate::stream::{ReceiveHalf, SendHalf};
 use crate::stream_kind::StreamKind;
 
 const CHUNK_BYTES: usize = 256 << 10;
+/// A large request is written in pieces of this size. Each may wait for [`STALL_MAX`] until the peer reads on.
+const PIECE_BYTES: usize = 64 << 10;
+const STALL_MAX: Duration = Duration::from_secs(30);
 
 /// [`Net`] on a [`Mesh`].
 #[derive(Debug, Clone)]
@@ -31,6 +36,40 @@ impl MeshNet {
     #[must_use]
     pub const fn new(mesh: Mesh) -> Self {
         Self { mesh }
+    }
+
+    async fn send_large(&self, to: DaemonId, mut request: Bytes, time_limit: Duration) -> Result<Bytes, LinkError> {
+        let (mut send, mut receive) = self.mesh.open(to, StreamKind::Raft).await?.split();
+        let head = send.head_of(&request)?;
+        // Heartbeats and status go first. The tree's changes take turns with it.
+        send.set_priority(StreamKind::Tree.priority());
+
+        let exchange = async {
+            within(STALL_MAX, send.write_chunk(Bytes::copy_from_slice(&head))).await?;
+            while !request.is_empty() {
+                let piece = request.split_to(request.len().min(PIECE_BYTES));
+                within(STALL_MAX, send.write_chunk(piece)).await?;
+            }
+            let arrived = send.hung_up();
+            send.finish()?;
+
+            // Flow control has admitted the rest, so QUIC delivers it unless the link goes silent, which closes the link.
+            let late = async {
+                arrived.await;
+                sleep(time_limit).await;
+            };
+            let response = tokio::select! {
+                biased;
+                response = receive.read_frame(self.mesh.limits().frame_bytes_max) => response?,
+                () = late => {
+                    let why = format!("nothing came within {} ms of its arrival", time_limit.as_millis());
+                    return Err(LinkError::NoResponse { daemon: to, why });
+                }
+            };
+            receive.settle();
+            response.ok_or(LinkError::Truncated)
+        };
+        exchange.await.map_err(|error| error.after_sending(to))
     }
 
     async fn send_up(&self, to: DaemonId, upload: Upload) -> Result<Bytes, LinkError> {
@@ -57,6 +96,14 @@ impl Net for MeshNet {
             let response = self.mesh.call(to, StreamKind::Raft, request, timeout).await;
             response.map_err(|error| error.for_net(to))
         })
+    }
+
+    fn call_large(&self, to: DaemonId, request: Bytes, timeout: Duration) -> BoxFuture<'_, Result<Bytes, NetError>> {
+        Box::pin(async move { self.send_large(to, request, timeout).await.map_err(|error| error.for_net(to)) })
+    }
+
+    fn round_trip(&self, to: DaemonId) -> Option<Duration> {
+        self.mesh.round_trip(to)
     }
 
     fn upload(

@@ -308,6 +308,14 @@ impl SendHalf {
         }
     }
 
+    /// Sets the stream's priority among those of its link.
+    pub(crate) fn set_priority(&mut self, priority: i32) {
+        if let Outward::Quic(stream) = &mut self.stream {
+            // Fails only on a stream that has ended.
+            stream.set_priority(priority).unwrap_or_default();
+        }
+    }
+
     /// Writes only the stream kind.
     pub(crate) async fn write_kind(&mut self, stream_kind: StreamKind) -> Result<(), LinkError> {
         self.write_all([Bytes::copy_from_slice(&[stream_kind.to_wire()])]).await
@@ -324,7 +332,7 @@ impl SendHalf {
         self.write_all([Bytes::copy_from_slice(&head), frame]).await
     }
 
-    fn head_of(&self, frame: &Bytes) -> Result<[u8; HEAD_BYTES], LinkError> {
+    pub(crate) fn head_of(&self, frame: &Bytes) -> Result<[u8; HEAD_BYTES], LinkError> {
         match u32::try_from(frame.len()) {
             Ok(length) if frame.len() <= self.frame_bytes_max => Ok(length.to_be_bytes()),
             _ => Err(LinkError::FrameTooLarge { bytes: frame.len(), bytes_max: self.frame_bytes_max }),

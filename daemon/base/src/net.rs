@@ -42,6 +42,20 @@ pub trait Net: Send + Sync + 'static {
     /// A [`NetError`]: the request was not sent, or its outcome is unknown.
     fn call(&self, to: DaemonId, request: Bytes, timeout: Duration) -> BoxFuture<'_, Result<Bytes, NetError>>;
 
+    /// Like [`Net::call`], for a request that may take long to cross the link. The call goes on while the request makes
+    /// progress, and `timeout` counts from its arrival. Other calls to the daemon overtake it.
+    ///
+    /// # Errors
+    /// As [`Net::call`].
+    fn call_large(&self, to: DaemonId, request: Bytes, timeout: Duration) -> BoxFuture<'_, Result<Bytes, NetError>> {
+        self.call(to, request, timeout)
+    }
+
+    /// The transport's smoothed round trip to a daemon, which includes the queues on the way. `None` if it has none.
+    fn round_trip(&self, _to: DaemonId) -> Option<Duration> {
+        None
+    }
+
     /// Sends a header, then streams `body` in chunks with back pressure, and waits for the response. `timeout` is the
     /// longest time without progress.
     ///

@@ -33,3 +33,23 @@ async fn voters_far_apart_elect_a_leader_and_keep_it() {
     trio.hub.delay(Duration::ZERO);
     trio.stop().await;
 }
+
+#[tokio::test]
+async fn a_route_that_gets_longer_keeps_its_leader() {
+    let trio = Trio::start(Limits::default()).await;
+    let leader = trio.leader().await;
+    pause();
+    trio.hub.delay(Duration::from_millis(20));
+    sleep(Duration::from_secs(30)).await;
+    let term = trio.group(leader).status().term;
+
+    trio.hub.delay(Duration::from_millis(250));
+    sleep(Duration::from_secs(2)).await;
+    assert!(trio.group(leader).status().heartbeat >= Duration::from_millis(166));
+    sleep(Duration::from_secs(30)).await;
+    resume();
+    trio.group(leader).propose(command(1)).await.unwrap();
+    assert_eq!(ALL.map(|daemon| trio.group(daemon).status().term), [term; 3]);
+    trio.hub.delay(Duration::ZERO);
+    trio.stop().await;
+}
