@@ -22,6 +22,9 @@ const RUN_ENTRIES_MAX: usize = 64;
 
 type SnapshotOf = RaftSnapshot<CommittedLeaderId, crate::consensus::Membership, SnapshotData>;
 
+/// The machine publishes after this many bytes of commands. Until then, the published state keeps all that they replace.
+const RUN_BYTES_MAX: usize = 2 << 20;
+
 /// The machine, with Raft's metadata about it.
 pub(crate) struct StateMachine {
     machine: Arc<Mutex<Box<dyn Machine>>>,
@@ -132,10 +135,15 @@ impl RaftStateMachine<Kind> for StateMachine {
     where
         S: Stream<Item = Result<EntryResponder<Kind>, io::Error>> + Unpin + OptionalSend,
     {
+        let mut run_bytes = 0;
         while let Some(item) = entries.next().await {
             let (entry, responder) = item?;
+            if let Payload::Normal(commands) = &entry.payload {
+                run_bytes += commands.bytes();
+            }
             self.apply_entry(entry, responder)?;
-            if self.run.len() >= RUN_ENTRIES_MAX {
+            if self.run.len() >= RUN_ENTRIES_MAX || run_bytes >= RUN_BYTES_MAX {
+                run_bytes = 0;
                 self.publish()?;
             }
         }
