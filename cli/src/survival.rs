@@ -11,6 +11,7 @@ pub(crate) struct Standby {
     site: String,
     up: bool,
     lag: Option<u64>,
+    lag_ms: Option<u64>,
     heard_ms: Option<u64>,
 }
 
@@ -19,6 +20,8 @@ impl Standby {
     pub(crate) fn show(&self) -> String {
         let down = if self.up { "" } else { "down, " };
         let lag = self.lag.map_or_else(|| "lag unknown".to_owned(), |lag| format!("{lag} entries behind"));
+        let oldest = self.lag_ms.filter(|ms| *ms >= 1000).map(|ms| format!(", the oldest {} old", age(ms)));
+        let lag = lag + &oldest.unwrap_or_default();
         let heard = self.heard_ms.map(|ms| format!(", last heard {} ago", age(ms))).unwrap_or_default();
         format!("standby {} at site {}: {down}{lag}{heard}", self.name, self.site)
     }

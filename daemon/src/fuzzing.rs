@@ -295,7 +295,7 @@ pub fn a_daemon_status() -> Vec<u8> {
             ..TreeStatus::default()
         }),
         voters: vec![1, 2],
-        followers: vec![Follower { daemon: 2, lag: 20_000, heard_ms: Some(1), is_live: true }],
+        followers: vec![Follower { daemon: 2, lag: 20_000, lag_ms: None, heard_ms: Some(1), is_live: true }],
         links: vec![LinkStatus {
             daemon: 2,
             region: Some("eu".to_owned()),

@@ -100,6 +100,9 @@ pub(crate) struct Standby {
     pub(crate) up: bool,
     /// Entries that it lacks; `None` without a leader's report.
     pub(crate) lag: Option<u64>,
+    /// The age of the oldest of them; `None` if its leader does not report it.
+    #[serde(default)]
+    pub(crate) lag_ms: Option<u64>,
     /// Time since the leader last heard from it.
     pub(crate) heard_ms: Option<u64>,
 }
@@ -327,6 +330,9 @@ pub(crate) struct Follower {
     pub(crate) daemon: u64,
     /// Entries that it lacks.
     pub(crate) lag: u64,
+    /// The age of the oldest of them; `None` from version 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lag_ms: Option<u64>,
     /// Time since the leader last heard from it.
     pub(crate) heard_ms: Option<u64>,
     /// Whether the leader considers it live.

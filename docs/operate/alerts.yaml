@@ -23,10 +23,10 @@ groups:
     labels: {severity: warning}
     annotations: {summary: 'The standby {{ $labels.name }} gets no writes of {{ $labels.region }}. Start it, or mend the network to site {{ $labels.site }}.'}
   - alert: HanseStandbyBehind
-    expr: hanse_standby_lag_entries > 1000
+    expr: hanse_standby_lag_seconds > 10
     for: 1m
     labels: {severity: warning}
-    annotations: {summary: 'A takeover at {{ $labels.name }} would lose {{ $value }} entries. Look at its disk and its link.'}
+    annotations: {summary: 'A takeover at {{ $labels.name }} would lose the writes of {{ $value | humanizeDuration }}. Look at its disk and its link.'}
   - alert: HanseRootAtOneSite
     expr: max(hanse_root_sites) < 2
     for: 1h

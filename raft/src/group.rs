@@ -117,6 +117,7 @@ impl Group {
             failure,
             disk: watch::Sender::new(DiskCondition::default()),
             heard: std::sync::Mutex::default(),
+            entry_times: std::sync::Mutex::default(),
             full: AtomicBool::new(false),
             outvoted: AtomicBool::new(false),
             successor: OnceLock::new(),
@@ -561,7 +562,8 @@ fn followers(
         let lag_age = (lag > 0).then(|| lock(&replica.entry_times).age_after(matched.map(|id| id.index)));
         FollowerStatus {
             matched: matched.map(|id| LogIndex(id.index)),
-            lag: last.next_index().saturating_sub(matched.next_index()),
+            lag,
+            lag_age: lag_age.unwrap_or_default(),
             heard,
             is_live: heard.is_some_and(|heard| heard <= live_max),
         }

@@ -42,6 +42,7 @@ mod consensus;
 mod disk_watch;
 mod distance;
 mod encoding;
+mod entry_times;
 mod fetch;
 mod frame;
 mod log;

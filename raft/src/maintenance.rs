@@ -50,6 +50,8 @@ pub(crate) async fn follow(replica: Arc<Replica>) {
             replica.log.measures().leader_changes.count();
         }
         replica.leadership.send_if_modified(|known| std::mem::replace(known, now) != now);
+        let last_index = replica.with_metrics(|metrics| metrics.last_log_index);
+        crate::log::lock(&replica.entry_times).note(now.term, last_index);
         replica.rest_or_wake();
         keeper.look(&replica).await;
     }

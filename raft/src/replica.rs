@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::GroupConfig;
 use crate::consensus::{Commands, Kind, LogId, Outcomes, Vote};
+use crate::entry_times::EntryTimes;
 use crate::error::{Failure, ProposeError, ReadError};
 use crate::log::{Log, lock};
 use crate::network::Links;
@@ -47,6 +48,7 @@ pub(crate) struct Replica {
     pub(crate) disk: watch::Sender<DiskCondition>,
     /// The time of the last contact with a leader.
     pub(crate) heard: Mutex<Option<Instant>>,
+    pub(crate) entry_times: Mutex<EntryTimes>,
     /// Whether the daemon has reported the disk as full.
     pub(crate) full: AtomicBool,
     /// Whether the daemon has reported that a majority holds another state than this replica.

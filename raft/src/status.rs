@@ -70,6 +70,8 @@ pub struct FollowerStatus {
     pub matched: Option<LogIndex>,
     /// The number of entries that it lacks.
     pub lag: u64,
+    /// The time since the leader got the oldest of them; zero if it lacks none.
+    pub lag_age: Duration,
     /// The time since its last response; `None` if it has not responded since this replica became leader.
     pub heard: Option<Duration>,
     /// Whether it has responded within twice the maximum election timeout. Otherwise it counts as unavailable.

@@ -155,6 +155,12 @@ impl Findings {
                     format!("{its} is down or cut off: a takeover there would lose the writes since then"),
                     "start it, or mend the network between the sites; it catches up by itself",
                 );
+            } else if let Some(lag_ms) = standby.lag_ms.filter(|lag_ms| *lag_ms > STANDBY_LAG_MS) {
+                self.warning(
+                    about,
+                    format!("{its} is {} behind: a takeover there would lose the writes of that time", span(lag_ms)),
+                    "it catches up by itself; if the time grows, look at its disk and at the link between the sites",
+                );
             } else if let Some(lag) = standby.lag.filter(|lag| *lag > STANDBY_LAG_ENTRIES) {
                 self.warning(
                     about,
@@ -573,6 +579,8 @@ const REGION_GONE: &str = "start its daemons, or mend the network between the re
 const QUORUM_GONE: &str = "start the daemons that do not answer: nothing acknowledged is lost then";
 /// The remedy when enough voters respond, and none leads.
 const NO_LEADER: &str = "wait a second for the election; if it stays so, look at the links between its daemons below";
+/// A standby that has lacked an entry for longer is reported.
+const STANDBY_LAG_MS: u64 = 10_000;
 /// A standby that lags by more entries is reported.
 const STANDBY_LAG_ENTRIES: u64 = 1_000;
 /// A follower that lags by more entries is reported.
@@ -800,7 +808,7 @@ mod tests {
         check(
             |regions| {
                 regions[0].daemons[0].followers =
-                    vec![Follower { daemon: 3, lag: 20_000, heard_ms: None, is_live: false }]
+                    vec![Follower { daemon: 3, lag: 20_000, lag_ms: None, heard_ms: None, is_live: false }]
             },
             &[(warning, "daemon eu-1", "eu-3 lags 20000 entries behind it")],
         );
@@ -837,7 +845,7 @@ mod tests {
         let error = Severity::Error;
         check(
             |regions| {
-                let live = |daemon| Follower { daemon, lag: 0, heard_ms: Some(1), is_live: true };
+                let live = |daemon| Follower { daemon, lag: 0, lag_ms: None, heard_ms: Some(1), is_live: true };
                 regions[0].daemons[0].followers = vec![live(2), live(3)];
                 dead(&mut regions[0].daemons[1]);
                 dead(&mut regions[0].daemons[2]);
@@ -849,12 +857,23 @@ mod tests {
     #[test]
     fn a_standby_that_is_down_or_far_behind_is_named() {
         let standby = |up, lag| {
-            vec![Standby { name: "eu-3".to_owned(), site: "us".to_owned(), up, lag: Some(lag), heard_ms: None }]
+            vec![Standby {
+                name: "eu-3".to_owned(),
+                site: "us".to_owned(),
+                up,
+                lag: Some(lag),
+                lag_ms: None,
+                heard_ms: None,
+            }]
         };
         check(|regions| regions[0].standbys = standby(true, 1_000), &[]);
         check(
             |regions| regions[0].standbys = standby(true, 1_001),
             &[(Severity::Warning, "region eu", "eu-3 at site us is 1001 entries behind")],
+        );
+        check(
+            |regions| regions[0].standbys = vec![Standby { lag_ms: Some(40_000), ..standby(true, 2).remove(0) }],
+            &[(Severity::Warning, "region eu", "eu-3 at site us is 40 s behind")],
         );
         check(
             |regions| regions[0].standbys = standby(false, 0),

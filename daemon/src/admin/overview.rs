@@ -522,7 +522,13 @@ fn is_shut_out(region: &RegionName, links: &[hanse_sync::mesh::LinkStatus]) -> b
 
 /// A follower's status in the form that daemons report.
 pub(crate) fn follower((daemon, status): (&DaemonId, &FollowerStatus)) -> Follower {
-    Follower { daemon: daemon.0, lag: status.lag, heard_ms: status.heard.map(milliseconds), is_live: status.is_live }
+    Follower {
+        daemon: daemon.0,
+        lag: status.lag,
+        lag_ms: Some(milliseconds(status.lag_age)),
+        heard_ms: status.heard.map(milliseconds),
+        is_live: status.is_live,
+    }
 }
 
 fn milliseconds(duration: Duration) -> u64 {

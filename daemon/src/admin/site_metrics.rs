@@ -56,6 +56,9 @@ pub(crate) fn write(out: &mut Exposition, state: &State, raft: &GroupStatus, for
         if let Some(lag) = standby.lag {
             out.sample(&STANDBY_LAG, &labels, lag);
         }
+        if let Some(lag_ms) = standby.lag_ms {
+            out.fraction(&STANDBY_LAG_AGE, &labels, Duration::from_millis(lag_ms).as_secs_f64());
+        }
         if let Some(heard_ms) = standby.heard_ms {
             out.fraction(&STANDBY_SILENCE, &labels, Duration::from_millis(heard_ms).as_secs_f64());
         }
@@ -84,6 +87,11 @@ const STANDBY_LAG: Metric = Metric::gauge(
     &["region", "name", "site"],
     "Log entries that a standby lacks, and that a takeover there would lose",
 );
+const STANDBY_LAG_AGE: Metric = Metric::gauge(
+    "hanse_standby_lag_seconds",
+    &["region", "name", "site"],
+    "Age of the oldest entry that a standby lacks: a takeover there would lose the writes of this time",
+);
 const STANDBY_SILENCE: Metric = Metric::gauge(
     "hanse_standby_silence_seconds",
     &["region", "name", "site"],
@@ -92,5 +100,5 @@ const STANDBY_SILENCE: Metric = Metric::gauge(
 
 /// The metrics of this file, for the reference page.
 #[cfg(test)]
-pub(crate) const METRICS: [&Metric; 6] =
-    [&REACHABLE, &SURVIVES, &ROOT_SITES, &STANDBY_UP, &STANDBY_LAG, &STANDBY_SILENCE];
+pub(crate) const METRICS: [&Metric; 7] =
+    [&REACHABLE, &SURVIVES, &ROOT_SITES, &STANDBY_UP, &STANDBY_LAG, &STANDBY_LAG_AGE, &STANDBY_SILENCE];

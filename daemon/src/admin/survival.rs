@@ -108,7 +108,8 @@ fn standbys(region: &RegionStatus, of_voters: &[&str]) -> Vec<Standby> {
             None if leader.is_some_and(|leader| leader.daemon == daemon.daemon) => (true, Some(0), Some(0)),
             None => (daemon.reachable, None, None),
         };
-        Standby { name: daemon.name.clone(), site: daemon.site.clone().unwrap_or_default(), up, lag, heard_ms }
+        let lag_ms = follower.map_or(lag, |follower| follower.lag_ms);
+        Standby { name: daemon.name.clone(), site: daemon.site.clone().unwrap_or_default(), up, lag, lag_ms, heard_ms }
     };
     region.daemons.iter().filter(|daemon| daemon.site.as_deref() != main).map(standby).collect()
 }
@@ -144,7 +145,7 @@ mod tests {
 
     /// The founding region `eu`, with one daemon at each of these sites. `eu-1` leads, and the first `voters` vote.
     fn region(sites: &[&str], voters: u64) -> RegionStatus {
-        let follower = |daemon| Follower { daemon, lag: 7, heard_ms: Some(30), is_live: true };
+        let follower = |daemon| Follower { daemon, lag: 7, lag_ms: Some(7), heard_ms: Some(30), is_live: true };
         let daemon = |(id, site): (u64, &&str)| DaemonStatus {
             name: format!("eu-{id}"),
             daemon: id,
@@ -170,7 +171,7 @@ mod tests {
     }
 
     fn standby(name: &str, site: &str, lag: Option<u64>, heard_ms: Option<u64>) -> Standby {
-        Standby { name: name.to_owned(), site: site.to_owned(), up: true, lag, heard_ms }
+        Standby { name: name.to_owned(), site: site.to_owned(), up: true, lag, lag_ms: lag, heard_ms }
     }
 
     #[test]

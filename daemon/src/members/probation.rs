@@ -69,7 +69,13 @@ mod tests {
         let roster = Roster::new(1, vec![member(1, "a"), member(2, "b")]).unwrap();
         (0..60).find(|second| {
             let (is_live, matched) = seen(*second);
-            let status = FollowerStatus { matched: Some(LogIndex(matched)), lag: 7 - matched, heard: None, is_live };
+            let status = FollowerStatus {
+                matched: Some(LogIndex(matched)),
+                lag: 7 - matched,
+                lag_age: std::time::Duration::ZERO,
+                heard: None,
+                is_live,
+            };
             let view = LeaderView {
                 me: DaemonId(1),
                 roster: &roster,

@@ -259,7 +259,7 @@ mod tests {
             let is_live = !word.ends_with('-');
             let heard = Some(if is_live { Duration::from_millis(20) } else { Duration::from_secs(60) });
             let lag = if word.ends_with('+') { LAG_ENTRIES_MAX + 1 } else { 3 };
-            let status = FollowerStatus { matched: Some(LogIndex(7)), lag, heard, is_live };
+            let status = FollowerStatus { matched: Some(LogIndex(7)), lag, lag_age: Duration::ZERO, heard, is_live };
             (DaemonId(number.parse().unwrap()), status)
         };
         text.split_whitespace().map(follower).collect()
@@ -394,6 +394,7 @@ mod tests {
                     let status = FollowerStatus {
                         matched: Some(LogIndex(1)),
                         lag: 0,
+                        lag_age: Duration::ZERO,
                         heard: Some(Duration::ZERO),
                         is_live: true,
                     };

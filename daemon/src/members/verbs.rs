@@ -585,7 +585,8 @@ mod tests {
             peers: format!("127.0.0.1:{number}").parse().unwrap(),
             api: String::new(),
         };
-        let follower = |daemon: &u64| Follower { daemon: *daemon, lag: 0, heard_ms: Some(1), is_live: true };
+        let follower =
+            |daemon: &u64| Follower { daemon: *daemon, lag: 0, lag_ms: None, heard_ms: Some(1), is_live: true };
         let followers = there.iter().map(follower).collect();
         Region {
             membership: Arc::new(Membership::default()),
