@@ -59,6 +59,15 @@ fn shown(answer: &Value, form: Form) -> String {
     let rows: Vec<Vec<String>> =
         items.map(|item| columns.iter().map(|(_, field)| cell(item, field)).collect()).collect();
     let mut text = table::render(&headers, &rows);
+    for item in answer["items"].as_array().into_iter().flatten() {
+        let path = cell(item, "path");
+        if let Some(to) = item["movingTo"].as_str() {
+            text.push_str(&format!("moving: {path} is being copied to region {to}, and takes memory there too\n"));
+        }
+        if let Some(count) = item["deletedWorkspaces"].as_u64() {
+            text.push_str(&format!("deleted: the bytes of {path} include the rows of {count} deleted workspaces\n"));
+        }
+    }
     for missing in answer["incomplete"].as_array().into_iter().flatten() {
         let daemon = missing["daemon"].as_str().map(|id| format!("daemon {id} of ")).unwrap_or_default();
         let (region, reason) = (cell(missing, "region"), cell(missing, "reason"));
@@ -101,6 +110,12 @@ mod tests {
         assert_eq!(shown(&answer, Form::Table), lines.concat());
         let full = json!({"by": "budget", "items": [{"budget": {"measure": "objects", "used": 7, "limit": 8}}]});
         assert!(shown(&full, Form::Table).contains("87% of objects"));
+        let busy =
+            shown(&json!({"items": [{"path": "root:a", "movingTo": "us", "deletedWorkspaces": 3}]}), Form::Table);
+        assert!(
+            busy.contains("moving: root:a is being copied to region us") && busy.contains("rows of 3 deleted"),
+            "{busy}"
+        );
         assert!(shown(&answer, Form::Wide).contains("2.0 KiB   17 B"));
     }
 }

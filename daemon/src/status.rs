@@ -211,6 +211,15 @@ pub(crate) struct DaemonStatus {
     /// `ample`, `low` or `exhausted`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) memory_level: Option<String>,
+    /// The memory that a workspace may bring to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) memory_room_bytes: Option<u64>,
+    /// The free bytes of its disk above the reserve.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) disk_room_bytes: Option<u64>,
+    /// Whether it encrypts its log and snapshots; `None` from version 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) encrypts: Option<bool>,
     /// The failure that has permanently stopped its group.
     pub(crate) failure: Option<String>,
     /// Whether its consensus engine responds.
@@ -347,6 +356,9 @@ pub(crate) struct TreeStatus {
     pub(crate) digest: String,
     /// Live workspaces.
     pub(crate) workspaces: u64,
+    /// Deleted workspaces that still have a row.
+    #[serde(default)]
+    pub(crate) deleted_workspaces: u64,
     /// Its position in each group's documents.
     pub(crate) heads: Vec<Head>,
     /// Its lag behind each other group. Only a leader pulls from other groups.

@@ -40,6 +40,8 @@ mod malformed;
 mod members;
 mod memory_cap;
 mod memory_limit;
+mod memory_random;
+mod memory_room;
 mod mounts;
 mod names;
 mod objects;

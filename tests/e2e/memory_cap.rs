@@ -270,7 +270,7 @@ impl Tenant {
 }
 
 /// Text that shares nothing with that of another seed, so that the store keeps all of it.
-fn noise(seed: usize, bytes: usize) -> String {
+pub(crate) fn noise(seed: usize, bytes: usize) -> String {
     let mut state = (seed as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let word = |_| {
         state ^= state << 13;

@@ -5,9 +5,11 @@
 //! receives nothing).
 
 mod credentials;
+mod encryption;
 mod memory;
 mod review;
 mod recovery;
+mod room;
 
 use std::collections::BTreeMap;
 
@@ -36,6 +38,7 @@ pub(crate) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
         found.states(region);
         found.partings(region);
         found.parcels(region);
+        found.findings.extend(encryption::findings(region).chain(room::findings(region)));
     }
     found.findings.extend(recovery::findings(regions, now_ms));
     found.links(regions);

@@ -195,6 +195,7 @@ impl Overview {
             tree: Some(TreeStatus {
                 digest,
                 workspaces,
+                deleted_workspaces: view.tally().tombstones().len() as u64,
                 heads,
                 lag: self.contacts.lag(),
                 copies: self.copies(&view),
@@ -225,6 +226,9 @@ impl Overview {
             certificates: self.certificates().await,
             comparison: self.agreement.last(),
             credential_errors: self.credentials.load().to_vec(),
+            memory_room_bytes: memory.limit.map(|_| memory.room),
+            disk_room_bytes: space.map(|(free, _)| free.saturating_sub(self.config.disk_reserve_bytes)),
+            encrypts: Some(self.config.encryption_keys.is_some()),
             ..self.of_api()
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hanse_api_http::federation::{
-    Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
+    DaemonRoom, Federation, ForwardError, ForwardedRequest, ForwardedResponse, NameReservation, RegionView,
 };
 use hanse_api_workspace::survival::region_labels;
 use hanse_base::clock::Clock;
@@ -16,6 +16,7 @@ use crate::config::{group_of, region_of};
 use crate::peers::forwarding::Forwarding;
 use crate::peers::name_messages::ReserveRequest;
 use crate::peers::name_reservation::reserve;
+use crate::peers::rooms::Rooms;
 
 /// Implements `api::Federation` on this daemon's replica and links.
 pub(crate) struct FederationImpl {
@@ -23,12 +24,13 @@ pub(crate) struct FederationImpl {
     home: Arc<dyn Home>,
     forwarding: Forwarding,
     clock: Arc<dyn Clock>,
+    rooms: Rooms,
 }
 
 impl FederationImpl {
     /// Creates the view. Its regions come from the directory.
     pub(crate) fn new(region: RegionName, home: Arc<dyn Home>, forwarding: Forwarding, clock: Arc<dyn Clock>) -> Self {
-        Self { region, home, forwarding, clock }
+        Self { region, home, forwarding, clock, rooms: Rooms::default() }
     }
 
     fn unknown_group(&self, group: &GroupId) -> Option<ForwardError> {
@@ -87,6 +89,10 @@ impl Federation for FederationImpl {
         request: ForwardedRequest,
     ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>> {
         Box::pin(self.forwarding.forward_to(to, request))
+    }
+
+    fn rooms(&self, group: &GroupId) -> BoxFuture<'_, Vec<DaemonRoom>> {
+        Box::pin(self.rooms.of(&self.forwarding, region_of(group)))
     }
 
     fn reserve_name(

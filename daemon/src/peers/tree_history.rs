@@ -17,6 +17,7 @@ use hanse_store::restored::Learned;
 use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::history::{Mark, Relation};
+use hanse_tree::row::Row;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -87,12 +88,13 @@ impl HistoryCheck {
         let pulled = timeout(PULL_MAX, pull_copy(&self.forwarding, daemon, self.home.group())).await?;
         let (copy, heads) = pulled.map_err(Error::msg)?;
         let view = self.home.read_linearizable().await?;
-        let lost = copy.rows().filter(|row| view.tree().get(&row.id).is_none()).count();
+        let lost = copy.rows().filter(|row| view.tree().get(&row.id).is_none() && !view.has_forgotten(row)).count();
         if relation == Relation::Older && lost == 0 {
             return Ok(());
         }
         self.note(group, false)?;
-        for part in Learned::parts(group, &copy, &heads) {
+        for mut part in Learned::parts(group, &copy, &heads) {
+            part.rows.retain(|row| !Row::decode(row).is_ok_and(|row| view.has_forgotten(&row)));
             let txn = Txn {
                 time_ms: self.clock.wall_ms(),
                 preconditions: Vec::new(),

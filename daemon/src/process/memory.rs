@@ -3,6 +3,7 @@
 //! ```text
 //! use < 40 % of the limit   Ample
 //! use ≥ 40 %                Low, until it is below 35 %: the state may grow by a reserve of 10 %
+//! use ≥ 60 %                still Low, but critical until it is below 55 %: only small tenants may grow
 //! use ≥ 75 %                Exhausted, until it is below 70 %: the state may not grow
 //! ```
 //! The state thus ends at half of the limit. The other half is for a snapshot from the leader, which is loaded beside
@@ -11,6 +12,7 @@
 //! The use is the anonymous memory that is resident or swapped, also under a resource limit: the allocator reuses its
 //! mappings and never unmaps them, so their size only tells the highest use so far. For `Low`, the
 //! gaps that deletions have left do not count. They are an estimate, so they get only the credit that ends a shortage.
+//! Memory that the store has promised to large rows does count for `Low`.
 
 mod gaps;
 pub(crate) mod limit;
@@ -26,6 +28,7 @@ use self::gaps::Gaps;
 use self::limit::{Cgroup, Limit, field};
 
 const LOW_PERCENT: u64 = 40;
+const CRITICAL_PERCENT: u64 = 60;
 const EXHAUSTED_PERCENT: u64 = 75;
 /// A level ends this far below its start.
 const HYSTERESIS_PERCENT: u64 = 5;
@@ -38,10 +41,14 @@ const GAPS_PERCENT_MAX: u64 = 17;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
     used: u64,
+    /// See [`Gauge::set_promised`].
+    promised: u64,
     gaps: Gaps,
     level: MemoryLevel,
     /// The bytes by which the state may grow from the start of a shortage; `None` while memory is ample.
     pub(crate) reserve: Option<u64>,
+    /// Whether the use is far above what the reserve allows.
+    pub(crate) is_critical: bool,
 }
 
 impl Reading {
@@ -49,7 +56,7 @@ impl Reading {
     fn next(self, used: u64, estimate: u64, capacity: u64) -> Self {
         let gaps = self.gaps.next(estimate, used, capacity / 100);
         let kept = gaps.used_min.saturating_sub(capacity / 100 * FILLED_PERCENT_MIN);
-        let filled = used.saturating_sub(gaps.bytes.min(kept).min(capacity / 100 * GAPS_PERCENT_MAX));
+        let filled = used.saturating_sub(gaps.bytes.min(kept).min(capacity / 100 * GAPS_PERCENT_MAX)) + self.promised;
         let reaches = |bytes: u64, level: MemoryLevel, percent: u64| {
             bytes >= capacity / 100 * if self.level >= level { percent - HYSTERESIS_PERCENT } else { percent }
         };
@@ -60,7 +67,16 @@ impl Reading {
         } else {
             (MemoryLevel::Ample, None)
         };
-        Self { used, gaps, level, reserve: if level == self.level { self.reserve } else { reserve } }
+        let critical_percent = CRITICAL_PERCENT - if self.is_critical { HYSTERESIS_PERCENT } else { 0 };
+        let is_critical = reserve.is_some() && used >= capacity / 100 * critical_percent;
+        Self {
+            used,
+            gaps,
+            level,
+            is_critical,
+            reserve: if level == self.level { self.reserve } else { reserve },
+            ..self
+        }
     }
 }
 
@@ -71,6 +87,7 @@ pub(crate) struct Gauge {
     cgroups: Vec<Cgroup>,
     /// The store's estimate of the memory of its state.
     estimate: AtomicU64,
+    promised: AtomicU64,
     reading: watch::Sender<Reading>,
 }
 
@@ -83,6 +100,7 @@ impl Gauge {
             limit,
             cgroups: Cgroup::of_process(),
             estimate: AtomicU64::new(0),
+            promised: AtomicU64::new(0),
             reading: watch::Sender::new(Reading::default()),
         };
         gauge.measure();
@@ -92,7 +110,7 @@ impl Gauge {
     /// The limit, and the use and level at the last measurement.
     pub(crate) fn memory(&self) -> Memory {
         let Reading { used, level, .. } = self.reading();
-        Memory { limit: Some(self.limit.bytes), used, level }
+        Memory { limit: Some(self.limit.bytes), used, level, room: self.room() }
     }
 
     /// The last measurement.
@@ -110,6 +128,24 @@ impl Gauge {
         self.estimate.store(bytes, Ordering::Relaxed);
     }
 
+    /// Notes the memory that the state may take without any write being charged for it.
+    pub(crate) fn set_promised(&self, bytes: u64) {
+        self.promised.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The bytes that a workspace may bring here: those up to `Low`, and a tenant's share of the reserve.
+    fn room(&self) -> u64 {
+        let Reading { used, promised, gaps, reserve, is_critical, .. } = self.reading();
+        let percent = self.limit.bytes / 100;
+        match reserve {
+            Some(reserve) => reserve / if is_critical { 16 } else { 4 },
+            None => {
+                let filled = (used + promised).saturating_sub(gaps.bytes.min(percent * GAPS_PERCENT_MAX));
+                (percent * LOW_PERCENT).saturating_sub(filled) + percent * RESERVE_PERCENT / 4
+            }
+        }
+    }
+
     /// Measures now. Takes some tens of microseconds and touches no disk.
     pub(crate) fn measure(&self) {
         let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
@@ -120,6 +156,7 @@ impl Gauge {
         let capacity = free.map(|free| used + free).fold(self.limit.bytes, u64::min);
         let mut changed = None;
         self.reading.send_if_modified(|reading| {
+            reading.promised = self.promised.load(Ordering::Relaxed);
             let next = reading.next(used, self.estimate.load(Ordering::Relaxed), capacity);
             changed = (next.level != reading.level).then_some(next.level);
             *reading = next;
@@ -209,6 +246,22 @@ mod tests {
         for (used, estimate, level) in [(420, 800, Low), (200, 0, Ample), (420, 300, Low), (380, 1, Ample)] {
             reading = reading.next(used, estimate, 1000);
             assert_eq!(reading.level, level, "{used} used, {estimate} estimated");
+        }
+    }
+
+    #[test]
+    fn promised_memory_begins_a_shortage_and_only_used_memory_makes_it_critical() {
+        let mut reading = Reading::default();
+        for (used, promised, level, is_critical) in [
+            (200, 199, Ample, false),
+            (200, 200, Low, false),
+            (599, 300, Low, false),
+            (600, 0, Low, true),
+            (550, 0, Low, true),
+            (549, 0, Low, false),
+        ] {
+            reading = Reading { promised, ..reading }.next(used, 0, 1000);
+            assert_eq!((reading.level, reading.is_critical), (level, is_critical), "{used} used");
         }
     }
 

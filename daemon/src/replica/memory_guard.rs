@@ -14,16 +14,18 @@ use hanse_api_publication::copy;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, LogIndex, Revision};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
-use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim, estimated_memory};
+use hanse_store::growth::charge::{Charge, estimated_memory};
+use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim};
 use hanse_store::growth::shortage::{self, MemoryShortage};
 use hanse_store::home::{Home, Memory, MemoryLevel};
 use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Txn};
 use hanse_store::watch_hub::WatchHub;
+use hanse_store::workspace::WORKSPACES;
 use tokio::sync::watch;
 
-use crate::process::memory::Gauge;
+use crate::process::memory::{Gauge, Reading};
 use crate::replica::home::StoreMachine;
 
 /// The bytes of applied commands between two measurements.
@@ -77,18 +79,26 @@ impl MemoryGuard {
         reserves.local.iter().chain(&reserves.remote).map(|reserve| reserve.admit(&self.hub.view(), txn)).collect()
     }
 
+    /// Adds the charges of an applied entry to each reserve that is in force.
+    fn record(&self, state: &State, charges: &[Charge]) {
+        let reserves = self.reserves.read().unwrap_or_else(PoisonError::into_inner);
+        reserves.local.iter().chain(&reserves.remote).for_each(|reserve| reserve.record(state, charges));
+    }
+
     /// Begins, resizes and ends the reserves.
     fn update(&self) {
         let mut reserves = self.reserves.write().unwrap_or_else(PoisonError::into_inner);
         let state = self.hub.view();
         let local = self.gauge.reading().reserve.into_iter().chain(shortage::reserve(&state)).min();
+        let is_critical =
+            self.gauge.reading().is_critical || shortage::all(&state).iter().any(|(_, shortage)| shortage.is_critical);
         let remote = tightest_region(&state, self.clock.wall_ms());
         let next = |before: Option<MemoryReserve>, holder: Holder, bytes: u64| match before {
             Some(reserve) => reserve.resized(holder, bytes),
-            None => MemoryReserve::new(&state, holder, bytes),
+            None => MemoryReserve::new(holder, bytes),
         };
         let before = std::mem::take(&mut *reserves);
-        reserves.local = local.map(|bytes| next(before.local, Holder::Local, bytes));
+        reserves.local = local.map(|bytes| next(before.local, Holder::Local, bytes).critical(is_critical));
         reserves.remote = remote.map(|(bytes, name)| next(before.remote, Holder::Region(name), bytes));
     }
 
@@ -98,11 +108,11 @@ impl MemoryGuard {
         let work = async {
             while readings.changed().await.is_ok() {
                 self.update();
-                let reserve = self.gauge.reading().reserve;
+                let Reading { reserve, is_critical, .. } = self.gauge.reading();
                 if reserve.is_some() {
                     self.hub.forget_compacted();
                 }
-                let txn = records(&self.hub.view(), daemon, reserve, self.clock.wall_ms());
+                let txn = records(&self.hub.view(), daemon, reserve, is_critical, self.clock.wall_ms());
                 if !txn.operations.is_empty()
                     && let Err(error) = home.submit(txn).await
                 {
@@ -130,21 +140,23 @@ fn tightest_region(state: &State, now_ms: u64) -> Option<(u64, String)> {
 }
 
 /// The transaction that makes this daemon's record tell its reserve, and deletes those of absent daemons.
-fn records(state: &State, own: DaemonId, reserve: Option<u64>, now_ms: u64) -> Txn {
+fn records(state: &State, own: DaemonId, reserve: Option<u64>, is_critical: bool, now_ms: u64) -> Txn {
     let mut txn = Txn { time_ms: now_ms, preconditions: Vec::new(), operations: Vec::new() };
     let is_member = |daemon| state.membership().roster().is_none_or(|roster| roster.member(daemon).is_some());
     let mut unrecorded = reserve.filter(|_| is_member(own));
     for (daemon, recorded) in shortage::all(state) {
         let age_ms = now_ms.abs_diff(recorded.confirmed_ms);
         if daemon == own && reserve.is_some() {
-            unrecorded = unrecorded.filter(|bytes| *bytes != recorded.reserve || age_ms >= CONFIRM_EVERY_MS);
+            let is_current = recorded.is_critical == is_critical && age_ms < CONFIRM_EVERY_MS;
+            unrecorded = unrecorded.filter(|bytes| *bytes != recorded.reserve || !is_current);
         } else if daemon == own || age_ms > RECORD_AGE_MS_MAX || !is_member(daemon) {
             let key = shortage::key(daemon);
             txn.preconditions.push(record::unchanged(state, &key));
             txn.operations.push(Operation::Delete(key));
         }
     }
-    let put = |reserve| record::put(&shortage::key(own), &MemoryShortage { reserve, confirmed_ms: now_ms });
+    let put =
+        |reserve| record::put(&shortage::key(own), &MemoryShortage { reserve, confirmed_ms: now_ms, is_critical });
     txn.operations.extend(unrecorded.map(put));
     txn
 }
@@ -156,12 +168,14 @@ pub(crate) struct GuardedMachine {
     unmeasured_bytes: usize,
     /// What the reserves were last derived from: the own reserve, and the last changes of records and of Shards.
     seen: Option<(Option<u64>, [Revision; 2])>,
+    /// The last change of a Workspace when the promised memory was computed.
+    rows_seen: Option<Revision>,
 }
 
 impl GuardedMachine {
     /// Wraps the machine whose hub the guard reads.
     pub(crate) fn new(store: StoreMachine, guard: Arc<MemoryGuard>) -> Self {
-        Self { store, guard, unmeasured_bytes: 0, seen: None }
+        Self { store, guard, unmeasured_bytes: 0, seen: None, rows_seen: None }
     }
 }
 
@@ -172,7 +186,9 @@ impl Machine for GuardedMachine {
             self.unmeasured_bytes = 0;
             self.guard.gauge.measure();
         }
-        self.store.apply(index, commands)
+        let outcomes = self.store.apply(index, commands)?;
+        self.guard.record(self.store.0.state(), self.store.0.charges());
+        Ok(outcomes)
     }
 
     fn publish(&mut self) {
@@ -182,6 +198,10 @@ impl Machine for GuardedMachine {
         }
         self.store.publish();
         self.guard.gauge.set_estimate(estimated_memory(self.store.0.state()));
+        let rows_changed = self.store.0.state().newest_change(WORKSPACES);
+        if self.rows_seen.replace(rows_changed) != Some(rows_changed) || self.unmeasured_bytes == 0 {
+            self.guard.gauge.set_promised(self.store.0.state().promised_memory());
+        }
         let changes = [shortage::RESOURCE, SHARDS].map(|resource| self.store.0.state().newest_change(resource));
         if self.seen.replace((reserve, changes)) != Some((reserve, changes)) {
             self.guard.update();
@@ -220,7 +240,7 @@ mod tests {
             (2, None, later + RECORD_AGE_MS_MAX, 0, Some(50)),
             (2, None, later + RECORD_AGE_MS_MAX + 1, 1, None),
         ] {
-            let txn = records(machine.state(), DaemonId(daemon), reserve, now_ms);
+            let txn = records(machine.state(), DaemonId(daemon), reserve, false, now_ms);
             machine.apply_batch(&[txn.encode()]);
             assert_eq!((txn.operations.len(), shortage::reserve(machine.state())), (writes, least), "at {now_ms}");
         }

@@ -151,6 +151,7 @@ impl Steps<'_> {
             Operation::Handover(_) => Err(malformed("a step of a move stands alone in its transaction")),
             Operation::Distrust { id, group } => self.distrust(&id, &group),
             Operation::Yield(yielding) => self.give_way(yielding),
+            Operation::ForgetTombstones(ids) => self.state.forget_tombstones(&ids),
             Operation::Describe(region) => self.describe(region),
             Operation::FoundRoot(objects) => self.found_root(objects),
             Operation::Membership(change) => self.change_membership(change),
@@ -207,6 +208,9 @@ impl Steps<'_> {
         }
         if before < format::WITH_MOVES {
             self.state.follow_all_heirs();
+        }
+        if before < format::WITH_TOMBSTONE_EXPIRY {
+            self.state.tally.unsettle_tombstones();
         }
         Ok(())
     }

@@ -7,8 +7,11 @@
 //! Deduplication is invisible: an object's chunks concatenate to its bytes, and no outcome of a transaction depends on
 //! it. Snapshots keep only the skeletons, which are a function of an object's key and bytes.
 
+mod footprint;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use bytes::Bytes;
@@ -49,9 +52,10 @@ pub(crate) enum Body {
     Filled(Arc<Chunk>, Box<[u8]>),
 }
 
-/// A chunk of the bytes of one or more objects.
+/// A chunk of the bytes of one or more objects, and the number of references that stored objects have to it. Events and
+/// readers also keep a chunk alive, but do not count there: see `footprint`.
 #[derive(Debug)]
-pub(crate) struct Chunk(Box<[u8]>);
+pub(crate) struct Chunk(Box<[u8]>, AtomicU32);
 
 impl Chunk {
     pub(crate) fn bytes(&self) -> &[u8] {
@@ -214,7 +218,7 @@ impl Pool {
 impl ChunkIndex {
     fn chunk(&mut self, bytes: &[u8]) -> Arc<Chunk> {
         let known = self.chunks.entry((crc32fast::hash(bytes), bytes.len())).or_default();
-        let new = || Arc::new(Chunk(Box::from(bytes)));
+        let new = || Arc::new(Chunk(Box::from(bytes), AtomicU32::new(0)));
         match known.upgrade() {
             Some(chunk) if *chunk.0 == *bytes => chunk,
             Some(_other) => new(),

@@ -57,6 +57,8 @@ pub const WITH_REVOCATIONS: u8 = 8;
 pub const WITH_DRILLS: u8 = 8;
 /// The first format in which `root` is marked when it loses its objects, and can be restored.
 pub const WITH_LOST_ROOT: u8 = 8;
+/// The first format in which [tombstones](crate::tombstone) count against budgets, and are forgotten.
+pub const WITH_TOMBSTONE_EXPIRY: u8 = 8;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

@@ -4,8 +4,10 @@
 //! and controllers can free space. Neither do small objects in the copies of other regions' publications: a new one can
 //! be a revocation. Small records are exempt for the same reason: one can fence a region.
 //!
-//! Short memory is divided among the tenants instead: see [`reserve`] and [`shortage`].
+//! Short memory is divided among the tenants instead: see [`charge`], [`reserve`] and [`shortage`].
 
+pub mod charge;
+mod ledger;
 pub mod reserve;
 pub mod shortage;
 
@@ -43,7 +45,9 @@ fn grows(operation: &Operation, state: &State) -> bool {
         }
         Operation::CreateWorkspace(_) | Operation::Stage(_) | Operation::CreateStaged(_) => true,
         Operation::Revival(revival) => matches!(revival, Revival::Restore { .. }),
-        Operation::UpdateWorkspace { deleting, .. } => !deleting,
+        Operation::UpdateWorkspace { id, content, deleting, .. } => {
+            !deleting && content.len() > state.tree().get(id).map_or(0, |node| node.row.content.len()) + SLACK_BYTES
+        }
         Operation::Delete(_)
         | Operation::MoveWorkspace { .. }
         | Operation::FinishWorkspace { .. }
@@ -58,6 +62,7 @@ fn grows(operation: &Operation, state: &State) -> bool {
         | Operation::Unstage { .. }
         | Operation::Distrust { .. }
         | Operation::Yield(_)
+        | Operation::ForgetTombstones(_)
         | Operation::Describe(_)
         | Operation::FoundRoot(_) => false,
     }

@@ -60,9 +60,11 @@ impl Event {
         self.object.body.line(self.kind)
     }
 
-    /// The bytes that count against the window's limit: the key and the object, once.
+    /// The bytes that count against the window's limit: the key, and the larger of both versions. The event keeps
+    /// the previous version alive, which an earlier event counts only while it is in the window.
     fn bytes(&self) -> usize {
-        self.key.as_bytes().len() + self.object.size()
+        let memory = |object: &Object| object.size() + usize::try_from(object.relations_memory()).unwrap_or(0);
+        self.key.as_bytes().len() + memory(&self.object).max(self.previous.as_deref().map_or(0, memory))
     }
 }
 

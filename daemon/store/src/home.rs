@@ -89,6 +89,8 @@ pub struct Memory {
     pub used: u64,
     /// What follows from both.
     pub level: MemoryLevel,
+    /// The bytes that a workspace may bring to it.
+    pub room: u64,
 }
 
 /// Access to one group from this daemon. A view is a consistent, immutable snapshot of the state that is cheap to hold

@@ -60,6 +60,7 @@ pub mod restored;
 pub mod sites;
 pub mod staged;
 mod tenancy;
+pub mod tombstone;
 pub mod transit;
 pub mod workspace;
 pub mod yielding;

@@ -9,6 +9,7 @@ use hanse_base::mutant::Mutant;
 
 use crate::apply::apply;
 use crate::format::TooNew;
+use crate::growth::charge::Charge;
 use crate::history::HistoryLimits;
 use crate::snapshot::{SnapshotError, restore};
 use crate::state::State;
@@ -25,6 +26,8 @@ pub struct Machine {
     shown: Option<Revision>,
     /// Whether the group's own documents have grown since the last `publish`.
     grown: bool,
+    /// The charges of the last log entry.
+    charges: Vec<Charge>,
 }
 
 impl Machine {
@@ -41,7 +44,7 @@ impl Machine {
         let published = LatestState::new(state.clone());
         let hub = WatchHub::new(published.clone());
         let shown = Some(state.revision());
-        Self { state, published, hub, shown, grown: false }
+        Self { state, published, hub, shown, grown: false, charges: Vec::new() }
     }
 
     /// Applies the commands of one log entry and returns the outcome of each. Readers see no change before
@@ -50,6 +53,7 @@ impl Machine {
     /// Every replica refuses a command that does not decode as malformed. Replicas would disagree on a command of a
     /// newer program, so the caller checks [`Machine::readable`] first.
     pub fn apply_batch(&mut self, commands: &[Bytes]) -> Vec<Bytes> {
+        self.charges = Vec::new();
         let outcomes = commands.iter().map(|command| self.apply(command).encode()).collect();
         // One change of the documents per log entry. The entry is the same on all replicas, so the change is, too.
         self.grown |= self.state.commit();
@@ -66,10 +70,18 @@ impl Machine {
     }
 
     fn apply(&mut self, command: &[u8]) -> Outcome {
-        match Txn::decode(command) {
+        let outcome = match Txn::decode(command) {
             Ok(txn) => apply(&mut self.state, txn),
             Err(error) => Outcome::Refused(Refusal::Malformed { why: error.to_string() }),
-        }
+        };
+        self.state.measure_changes(&mut self.charges);
+        outcome
+    }
+
+    /// What the last [`Machine::apply_batch`] has added to the memory, by workspace. Replicas need not agree on it.
+    #[must_use]
+    pub fn charges(&self) -> &[Charge] {
+        &self.charges
     }
 
     /// Publishes all applied changes to readers and wakes their watchers. One call may cover many entries.
@@ -103,6 +115,7 @@ impl Machine {
         {
             self.state.remove_object(&key);
         }
+        self.state.hold_objects();
         self.shown = None;
         self.grown = true;
         Ok(())

@@ -15,6 +15,10 @@ use crate::key::Key;
 /// The memory of a stored object besides its JSON, labels and owners: its key, and its place in the indexes.
 pub const OVERHEAD_BYTES: u64 = 400;
 
+/// The memory of a label besides its text, and that of an owner with its entry in the index of dependents.
+const LABEL_BYTES: usize = 64;
+const OWNER_BYTES: usize = 160;
+
 /// Labels as pairs, sorted by key, so that a selector need not parse the JSON.
 pub type Labels = Box<[(Box<str>, Box<str>)]>;
 
@@ -176,6 +180,11 @@ impl Object {
         &self.relations.labels
     }
 
+    /// The memory of its labels and owners, which are held beside the JSON.
+    pub(crate) fn relations_memory(&self) -> u64 {
+        relations_memory(&self.relations.labels, &self.relations.owners)
+    }
+
     /// The value of one label.
     #[must_use]
     pub fn label(&self, key: &str) -> Option<&str> {
@@ -225,6 +234,13 @@ impl Object {
     pub fn begins_with_version(&self, version: &str) -> bool {
         begin_with_version(&self.body.start(BEFORE_VERSION.len() + version.len() + 1), version)
     }
+}
+
+/// See [`Object::relations_memory`].
+pub(crate) fn relations_memory(labels: &[(Box<str>, Box<str>)], owners: &[Box<str>]) -> u64 {
+    let labels = labels.iter().map(|(key, value)| LABEL_BYTES + key.len() + value.len());
+    let owners = owners.iter().map(|uid| OWNER_BYTES + 2 * uid.len());
+    labels.chain(owners).sum::<usize>() as u64
 }
 
 /// [`Object::begins_with_version`] for an object's bytes.

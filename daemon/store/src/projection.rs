@@ -152,7 +152,12 @@ impl State {
     /// The node's Workspace object and its key.
     fn render(&self, id: &ClusterId) -> Option<(Key, Draft)> {
         let node = self.tree.get(id)?;
-        let (key, parent) = (self.place(node)?, node.parent.as_ref()?);
+        Some((self.place(node)?, self.rendered(node, &node.row.content.unpack())?))
+    }
+
+    /// The Workspace object that a node would have with this content.
+    pub(crate) fn rendered(&self, node: &Node, content: &[u8]) -> Option<Draft> {
+        let (id, parent) = (&node.row.id, node.parent.as_ref()?);
         let base = self.region.as_ref().map_or("", |region| &region.url);
         let path = self.tree.path(id).unwrap_or_else(|| id.to_string());
         let facts = Facts {
@@ -166,7 +171,7 @@ impl State {
             conflict: node.conflict.then(|| (&*node.claimed_name, self.tree.child(parent, &node.claimed_name))),
             is_orphan: self.format >= format::WITH_ORDERS && self.tree.is_orphan(id),
         };
-        Some((key, render(&facts, &node.row.content.unpack())))
+        Some(render(&facts, content))
     }
 
     /// The region of a group. A region's one group has the region's name.

@@ -21,6 +21,7 @@ pub use crate::content::Usage;
 use crate::content::{Content, uncounted};
 use crate::deletion::Order;
 use crate::format;
+use crate::growth::charge::Unmeasured;
 use crate::history::{Compacted, Event, History, HistoryLimits};
 use crate::key::{Key, Scope};
 use crate::object::{Draft, Object};
@@ -57,6 +58,8 @@ pub struct State {
     pub(crate) objects: OrdMap<Key, Arc<Object>>,
     /// The chunks that objects share. Not part of the logical state.
     pub(crate) pool: Pool,
+    /// The changes of the transaction that is being applied. Not part of the logical state.
+    pub(crate) unmeasured: Vec<Unmeasured>,
     pub(crate) content: Content,
     pub(crate) owned: Owned,
     pub(crate) history: History,
@@ -118,6 +121,7 @@ impl State {
             region: None,
             objects: OrdMap::new(),
             pool: Pool::default(),
+            unmeasured: Vec::new(),
             content: Content::default(),
             owned: Owned::default(),
             history: History::new(FIRST_REVISION, limits),
@@ -168,7 +172,7 @@ impl State {
             }
         }
         self.index_phase(&event.key, Some(&event.object));
-        self.history.push(Arc::new(event));
+        self.announce(event);
         Ok(())
     }
 
@@ -196,7 +200,13 @@ impl State {
         self.tally_object(&key, Some(&previous), None);
         self.ending_namespaces.remove(&key);
         self.index_phase(&key, None);
-        self.history.push(Arc::new(Event::deleted(key, previous, revision, &self.pool)));
+        self.announce(Event::deleted(key, previous, revision, &self.pool));
+    }
+
+    fn announce(&mut self, event: Event) {
+        let event = Arc::new(event);
+        self.unmeasured.push(Unmeasured::Event(Arc::clone(&event)));
+        self.history.push(event);
     }
 
     /// The group.

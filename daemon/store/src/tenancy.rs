@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, Epoch, is_segment};
-use hanse_tree::packed::Packed;
 use hanse_tree::row::{Placement, Row};
 
 use crate::apply::{Steps, malformed};
@@ -92,7 +91,8 @@ impl Steps<'_> {
         self.state.clusters.remove(id);
         self.state.content.forget(id);
         self.state.ending_clusters.remove(id);
-        self.write(Row { version: row.version.saturating_add(1), deleted: true, content: Packed::default(), ..row })
+        let content = self.state.tombstone_content(&row, self.time_ms);
+        self.write(Row { version: row.version.saturating_add(1), deleted: true, content, ..row })
     }
 
     pub(crate) fn reserve_name(&mut self, parent: &ClusterId, name: &str, id: ClusterId) -> Result<(), Refusal> {

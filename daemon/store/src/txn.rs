@@ -80,6 +80,7 @@ impl Txn {
             Operation::Revival(Revival::LoseRoot) => format::WITH_LOST_ROOT,
             Operation::Handover(_) | Operation::Revival(_) | Operation::Distrust { .. } => format::WITH_MOVES,
             Operation::Yield(_) => format::WITH_YIELDING,
+            Operation::ForgetTombstones(_) => format::WITH_TOMBSTONE_EXPIRY,
             _ => format::FIRST,
         };
         let is_newer = |precondition: &Precondition| {
@@ -279,6 +280,9 @@ pub enum Operation {
     },
     /// Changes a workspace's place, because another group has a newer row of it. Since [`format::WITH_YIELDING`].
     Yield(Yielding),
+    /// Removes this group's rows of deleted workspaces, and skips those that are still needed: see
+    /// [`crate::tombstone`]. Since [`format::WITH_TOMBSTONE_EXPIRY`].
+    ForgetTombstones(#[serde(deserialize_with = "bounded")] Vec<ClusterId>),
 }
 
 /// A workspace to create.

@@ -272,6 +272,14 @@ impl Document {
         self.history_bytes
     }
 
+    /// The memory that updates of large rows can add without enlarging a row: the history grows to twice the rows, and a
+    /// restart writes them a third time. Zero for a document of ordinary rows, which are compressed.
+    #[must_use]
+    pub fn headroom_bytes(&self) -> usize {
+        let superseded = self.history_bytes.saturating_sub(self.restated_bytes());
+        (2 * self.live_bytes.saturating_sub(ORDINARY_BYTES_MAX)).saturating_sub(superseded)
+    }
+
     /// Whether all changes that restate the previous generation have arrived.
     #[must_use]
     pub fn is_complete(&self) -> bool {
@@ -593,6 +601,8 @@ const HISTORY_FACTOR_MAX: usize = 4;
 const REGISTER_BYTES: usize = 40;
 /// A document with less history is never restarted.
 const HISTORY_BYTES_MIN: usize = 64 * 1024;
+/// A full document of ordinary rows has fewer bytes.
+const ORDINARY_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A document is not wasteful with less superseded history. It spares documents of ordinary rows frequent restarts.
 const WASTE_BYTES_MIN: usize = 2 * 1024 * 1024;
 

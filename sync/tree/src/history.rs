@@ -3,6 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::batch::Cursor;
 use crate::document::Document;
 
 /// A position in one document, with the hash of the history up to it.
@@ -23,6 +24,15 @@ pub enum Relation {
     Older,
     /// It holds changes that the owner has lost.
     Parted,
+}
+
+/// Whether a copy with these marks has all changes before the cursor. A generation that is still arriving does not count.
+#[must_use]
+pub fn covers(marks: &[Mark], cursor: &Cursor) -> bool {
+    cursor.positions().all(|(ordinal, generation, next)| {
+        let positions = marks.iter().filter(|mark| mark.ordinal == ordinal);
+        positions.map(|mark| (mark.generation, mark.sequence.saturating_add(1))).min() >= Some((generation, next))
+    })
 }
 
 impl Mark {

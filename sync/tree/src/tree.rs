@@ -269,7 +269,8 @@ impl Tree {
     }
 
     /// Whether any winning row names this one as a parent.
-    fn placed_or_named_below(&self, id: &ClusterId) -> bool {
+    #[must_use]
+    pub fn placed_or_named_below(&self, id: &ClusterId) -> bool {
         self.mentions.contains_key(id)
     }
 

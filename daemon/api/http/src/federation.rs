@@ -198,6 +198,17 @@ pub struct RegionView {
     pub local: bool,
 }
 
+/// What a daemon can give to a workspace that moves to its region. A figure is `None` if the daemon does not know it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DaemonRoom {
+    /// The daemon's name.
+    pub name: String,
+    /// Bytes of memory.
+    pub memory_bytes: Option<u64>,
+    /// Bytes of its disk above the reserve.
+    pub disk_bytes: Option<u64>,
+}
+
 /// The federation, as the API needs it.
 pub trait Federation: Send + Sync + 'static {
     /// This daemon's regional group.
@@ -232,6 +243,11 @@ pub trait Federation: Send + Sync + 'static {
         to: (RegionName, DaemonId),
         request: ForwardedRequest,
     ) -> BoxFuture<'_, Result<ForwardedResponse, ForwardError>>;
+
+    /// The room of each daemon of a group that responds.
+    fn rooms(&self, _group: &GroupId) -> BoxFuture<'_, Vec<DaemonRoom>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
 
     /// Asks the parent's home to reserve a child's name for a logical cluster that is about to be created elsewhere.
     ///

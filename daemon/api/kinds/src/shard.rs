@@ -38,9 +38,11 @@ pub enum Capacity {
     Free,
     /// The number of workspaces has reached the Shard's soft limit.
     AboveSoftLimit,
+    /// A daemon of the region is low on memory. A tenant can create workspaces there within its share.
+    LowOnMemory,
     /// The number of workspaces has reached the Shard's hard limit.
     AtHardLimit,
-    /// A daemon of the region is short of memory.
+    /// The memory of a daemon of the region is exhausted.
     ShortOfMemory,
     /// The Shard has the cordon annotation, whatever its number of workspaces.
     Cordoned,
@@ -121,10 +123,12 @@ pub fn capacity(state: &State, name: &str) -> Capacity {
     let reached = |limit: &str| {
         number(&shard["spec"]["resourceLimits"][limit]["workspaces"]).is_some_and(|limit| used >= Some(limit))
     };
+    let reserve = metadata::annotation(&shard, MEMORY_RESERVE);
     match metadata::annotation(&shard, CORDON) {
         Some(_) => Capacity::Cordoned,
-        None if metadata::annotation(&shard, MEMORY_RESERVE).is_some() => Capacity::ShortOfMemory,
+        None if reserve == Some("0") => Capacity::ShortOfMemory,
         None if reached("hard") => Capacity::AtHardLimit,
+        None if reserve.is_some() => Capacity::LowOnMemory,
         None if reached("soft") => Capacity::AboveSoftLimit,
         None => Capacity::Free,
     }
@@ -153,8 +157,8 @@ pub fn set_status(shard: &mut Value, used: u64, now: &str) {
     if metadata::annotation(shard, CORDON).is_some() {
         schedulable = condition("Schedulable", "False");
         schedulable["reason"] = "Cordoned".into();
-    } else if metadata::annotation(shard, MEMORY_RESERVE).is_some() {
-        schedulable = condition("Schedulable", "False");
+    } else if let Some(reserve) = metadata::annotation(shard, MEMORY_RESERVE) {
+        schedulable = condition("Schedulable", if reserve == "0" { "False" } else { "True" });
         schedulable["reason"] = "ShortOfMemory".into();
     }
     shard["status"] = json!({"used": {"workspaces": used.to_string()}, "conditions": [schedulable, condition("ResourceLimitsApplied", "True")]});

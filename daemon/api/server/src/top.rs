@@ -181,7 +181,7 @@ async fn ask(services: &Services, source: &Source, question: &Question) -> Resul
 }
 
 fn item(state: &State, id: &ClusterId, figures: &Figures) -> Value {
-    json!({
+    let mut item = json!({
         "path": state.tree().path(id).unwrap_or_else(|| id.to_string()),
         "cluster": id,
         "region": state.home_of(id),
@@ -191,5 +191,12 @@ fn item(state: &State, id: &ClusterId, figures: &Figures) -> Value {
         "workspaces": figures.of(By::Workspaces),
         "requests": figures.of(By::Requests),
         "refusals": figures.of(By::Refusals),
-    })
+    });
+    if figures.deleted > 0 {
+        item["deletedWorkspaces"] = figures.deleted.into();
+    }
+    if let Some(to) = &figures.moving_to {
+        item["movingTo"] = json!(to);
+    }
+    item
 }

@@ -9,6 +9,7 @@ mod order;
 mod pages;
 pub mod profile;
 pub mod request;
+mod room;
 mod source;
 mod target;
 

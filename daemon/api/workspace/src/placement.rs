@@ -106,7 +106,7 @@ fn advice(selector: &Selector, regions: &[RegionView]) -> String {
 /// 403 with the reason.
 pub(crate) fn expect_room(room: Capacity, region: &str, name: &str) -> Result<(), ApiError> {
     let why = match room {
-        Capacity::Free | Capacity::AboveSoftLimit => return Ok(()),
+        Capacity::Free | Capacity::AboveSoftLimit | Capacity::LowOnMemory => return Ok(()),
         Capacity::AtHardLimit => "has reached its limit of workspaces",
         Capacity::ShortOfMemory => "is short of memory (see `hanse status`)",
         Capacity::Cordoned => "is cordoned",

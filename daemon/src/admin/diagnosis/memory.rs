@@ -8,14 +8,12 @@ const REMEDY: &str = "find the largest workspaces with `hanse top`; delete there
 /// `None` while the daemon's memory is ample.
 pub(super) fn finding(about: &str, daemon: &DaemonStatus) -> Option<Finding> {
     let (severity, refused) = match daemon.memory_level.as_deref()? {
-        "low" => (Severity::Warning, "workspaces that grow much are"),
-        "exhausted" => (Severity::Error, "all growth is"),
+        "low" => (Severity::Warning, "tenants that have used their share of the rest are"),
+        "exhausted" => (Severity::Error, "its region takes no new workspaces, and all growth is"),
         _ => return None,
     };
     let (used, limit) = (daemon.memory_used_bytes? >> 20, daemon.memory_limit_bytes? >> 20);
-    let what = format!(
-        "it is short of memory ({used} of {limit} MiB used): its region takes no new workspaces, and {refused} refused with 507"
-    );
+    let what = format!("it is short of memory ({used} of {limit} MiB used): {refused} refused with 507");
     Some(Finding { severity, about: about.to_owned(), what, remedy: REMEDY.to_owned() })
 }
 

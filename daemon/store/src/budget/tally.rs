@@ -11,10 +11,13 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
 use super::{Measure, report};
+use crate::format;
+use crate::growth::charge::Unmeasured;
 use crate::key::{Key, Scope};
 use crate::object::Object;
 use crate::published::{EXPORTS, OF_ALL, OF_PROVIDERS};
 use crate::state::{ROOT, SYSTEM_PREFIX, State};
+use crate::tombstone::TOMBSTONE_BYTES;
 use crate::workspace::WORKSPACES;
 
 /// The resource of bound definitions. The name of each starts with its provider's id and a colon.
@@ -54,7 +57,8 @@ pub struct Use {
     pub published: u64,
     /// Descendants in all regions.
     pub workspaces: u64,
-    /// The bytes that every region derives for itself: Workspace objects and bound definitions. They count once.
+    /// The bytes that every region derives for itself: Workspace objects, bound definitions and tombstones. They count
+    /// once.
     pub derived: u64,
 }
 
@@ -105,6 +109,10 @@ pub struct Tally {
     entries: OrdMap<ClusterId, Arc<Entry>>,
     /// The bytes of each provider's bound definitions.
     definitions: OrdMap<ClusterId, u64>,
+    /// The parent of each deleted workspace.
+    tombstones: OrdMap<ClusterId, ClusterId>,
+    /// The number of tombstones below each parent.
+    tombstone_counts: OrdMap<ClusterId, u64>,
     /// The workspaces whose own use or parent may have changed in this transaction.
     unsettled: Vec<ClusterId>,
 }
@@ -142,6 +150,22 @@ impl Tally {
         })
     }
 
+    /// Each deleted workspace that still has a row, with its parent.
+    pub fn tombstones(&self) -> impl ExactSizeIterator<Item = (&ClusterId, &ClusterId)> {
+        self.tombstones.iter()
+    }
+
+    /// The number of deleted children of a workspace that still have a row.
+    #[must_use]
+    pub fn tombstones_below(&self, parent: &ClusterId) -> u64 {
+        self.tombstone_counts.get(parent).copied().unwrap_or(0)
+    }
+
+    /// Notes that tombstones may count differently.
+    pub(crate) fn unsettle_tombstones(&mut self) {
+        self.unsettled.extend(self.tombstone_counts.keys().cloned());
+    }
+
     /// Notes that a workspace's own use, its parent or its home may have changed.
     pub(crate) fn unsettle(&mut self, id: ClusterId) {
         if self.unsettled.last() != Some(&id) {
@@ -175,7 +199,9 @@ impl State {
 
     /// Brings the tally up to date.
     pub(crate) fn settle_tally(&mut self) {
-        let unsettled = std::mem::take(&mut self.tally.unsettled);
+        let mut unsettled = std::mem::take(&mut self.tally.unsettled);
+        let parents: Vec<ClusterId> = unsettled.iter().flat_map(|id| self.index_tombstone(id)).flatten().collect();
+        unsettled.extend(parents);
         // A parent and its child can swap places, so all moved subtrees leave before any arrives.
         let mut moved = Vec::new();
         for id in &unsettled {
@@ -203,6 +229,27 @@ impl State {
         }
     }
 
+    /// Updates the index of tombstones for one workspace. Returns the parents whose count has changed.
+    fn index_tombstone(&mut self, id: &ClusterId) -> [Option<ClusterId>; 2] {
+        let after = self.tree.get(id).filter(|node| node.row.deleted).and_then(|node| node.parent.clone());
+        if self.tally.tombstones.get(id) == after.as_ref() {
+            return [None, None];
+        }
+        let before = match &after {
+            Some(parent) => self.tally.tombstones.insert(id.clone(), parent.clone()),
+            None => self.tally.tombstones.remove(id),
+        };
+
+        for (parent, change) in before.iter().map(|parent| (parent, -1)).chain(after.iter().map(|parent| (parent, 1))) {
+            match self.tally.tombstones_below(parent).saturating_add_signed(change) {
+                0 => self.tally.tombstone_counts.remove(parent),
+                count => self.tally.tombstone_counts.insert(parent.clone(), count),
+            };
+            self.unmeasured.push(Unmeasured::Tombstones(parent.clone(), change));
+        }
+        [before, after]
+    }
+
     /// Replaces a part of the use of a subtree and of all that include it.
     fn pass_up(&mut self, mut next: Option<ClusterId>, before: Use, after: Use) {
         while let Some(id) = next {
@@ -226,7 +273,9 @@ impl State {
 
     fn own_use(&self, id: &ClusterId) -> Use {
         let children = self.content.usage_of(id, WORKSPACES);
-        let derived = children.bytes + self.tally.definitions.get(id).copied().unwrap_or(0);
+        let tombstones = if self.format >= format::WITH_TOMBSTONE_EXPIRY { self.tally.tombstones_below(id) } else { 0 };
+        let definitions = self.tally.definitions.get(id).copied().unwrap_or(0);
+        let derived = children.bytes + definitions + tombstones * TOMBSTONE_BYTES;
         let everywhere = Use { workspaces: children.objects, derived, ..Use::default() };
         if !self.clusters.contains_key(id) {
             return everywhere;
@@ -237,7 +286,7 @@ impl State {
         Use { objects: all.objects - children.objects, bytes: all.bytes - children.bytes, published, ..everywhere }
     }
 
-    pub(super) fn provides(&self, id: &ClusterId) -> bool {
+    pub(crate) fn provides(&self, id: &ClusterId) -> bool {
         self.content.usage_of(id, EXPORTS).objects > 0
     }
 
@@ -257,12 +306,13 @@ impl State {
         }
         let with_objects = self.content.clusters().filter(|id| !id.starts_with(SYSTEM_PREFIX));
         self.tally.unsettled.extend(with_objects.filter_map(|id| ClusterId::new(id).ok()));
+        self.tally.unsettled.extend(self.tree.iter().filter(|(_, node)| node.row.deleted).map(|(id, _)| id.clone()));
         self.settle_tally();
     }
 }
 
 /// The provider, if the key is that of a bound definition.
-pub(super) fn provider_of(key: &Key) -> Option<ClusterId> {
+pub(crate) fn provider_of(key: &Key) -> Option<ClusterId> {
     let (provider, _) = (key.resource() == BOUND_DEFINITIONS).then(|| key.name().split_once(':'))??;
     ClusterId::new(provider).ok().filter(|id| id.as_str() != "system")
 }

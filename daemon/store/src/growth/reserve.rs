@@ -1,33 +1,31 @@
 //! Divides the memory that a daemon has left among the subtrees that grow.
 //!
-//! A [`MemoryReserve`] remembers the tally at the start of a shortage. From there a subtree may grow by a part of
+//! A [`MemoryReserve`] sums the [charges](super::charge) since the start of a shortage. A subtree may grow by a part of
 //! what its siblings have left of their parent's share. So a tenant that floods is refused soon, and however many
-//! flood, some room stays for the others. A subtree that deletes may use that room again at once.
+//! flood, some room stays for the others. A subtree may use again at once what its deletions have really freed.
 
-use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hanse_base::id::ClusterId;
 
-use super::{COPY_SLACK_BYTES, SLACK_BYTES, grows, is_vital};
-use crate::budget::tally::{Tally, Use};
-use crate::budget::{Demand, is_container};
-use crate::state::{LOGICAL_CLUSTERS_PREFIX, ROOT, State};
-use crate::txn::{Operation, Txn};
+use super::charge::{Charge, estimated};
+use super::ledger::{Ledger, accounts};
+use super::{COPY_SLACK_BYTES, SLACK_BYTES, grows};
+use crate::budget::is_container;
+use crate::handover::revival::Revival;
+use crate::handover::{Handover, Step};
+use crate::key::Key;
+use crate::object::Draft;
+use crate::state::{LOGICAL_CLUSTERS_PREFIX, State};
+use crate::txn::{NewWorkspace, Operation, Txn};
 
-/// The memory of an object besides its JSON: its key, its place in the indexes, and a few labels and owners.
-const OBJECT_BYTES: u64 = crate::object::OVERHEAD_BYTES + 112;
-/// The labels and owner references that [`OBJECT_BYTES`] covers.
-const ENTRIES_COVERED: usize = 8;
-/// The memory of each further one.
-const ENTRY_BYTES: u64 = 128;
-/// The memory of a workspace besides its objects and its Workspace object.
-const WORKSPACE_BYTES: u64 = 1536;
-/// Derived bytes are held several times: a workspace as a change, a row and an object, a definition also compiled.
-const DERIVED_COPIES: u64 = 3;
-/// Subtrees down to this depth get a quarter of what is left above them, and deeper ones three quarters.
-const QUARTERED_DEPTH: usize = 2;
+/// Tenants and their children get a quarter of what is left above them. Deeper subtrees get three quarters.
+const QUARTERED_LEVELS: usize = 2;
+/// A tenant gets at least this part of the reserve. Rows from other regions cannot be refused, and may use up the rest.
+const SHARE_DIVISOR_MAX: i64 = 64;
+/// What a tenant's exempt edits may take beyond its share during one shortage, apart from the growth of their JSON.
+const OVERDRAFT_BYTES_MAX: i64 = 1 << 20;
 
 /// Whose memory is short.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,36 +40,23 @@ pub enum Holder {
 #[derive(Debug)]
 pub struct MemoryReserve {
     holder: Holder,
-    bytes: u64,
-    baseline: Tally,
-    claimed: Claimed,
-}
-
-/// Growth that the tally does not show: transactions in flight, and objects with many labels or owners.
-type Claimed = Arc<Mutex<BTreeMap<Account, u64>>>;
-
-/// What has a share.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Account {
-    /// A workspace with its descendants.
-    Subtree(ClusterId),
-    /// `root` or `root:homes`, without the tenants in it.
-    Container(ClusterId),
+    bytes: i64,
+    is_critical: bool,
+    ledger: Arc<Mutex<Ledger>>,
 }
 
 /// The room of an admitted transaction. Drop it once the transaction is applied or has failed.
 #[derive(Debug)]
 pub struct ReserveClaim {
-    claimed: Claimed,
-    parts: Vec<(Account, u64)>,
+    ledger: Arc<Mutex<Ledger>>,
+    parts: Vec<(Vec<ClusterId>, i64)>,
 }
 
 impl Drop for ReserveClaim {
     fn drop(&mut self) {
-        let mut claimed = self.claimed.lock().unwrap_or_else(PoisonError::into_inner);
-        for (account, bytes) in self.parts.drain(..) {
-            let left = claimed.remove(&account).unwrap_or(0).saturating_sub(bytes);
-            claimed.extend((left > 0).then_some((account, left)));
+        let mut ledger = lock(&self.ledger);
+        for (accounts, bytes) in self.parts.drain(..) {
+            ledger.add(&accounts, -bytes);
         }
     }
 }
@@ -101,151 +86,210 @@ impl fmt::Display for NoRoom {
 }
 
 impl MemoryReserve {
-    /// A reserve that begins at this state.
+    /// A reserve that begins now.
     #[must_use]
-    pub fn new(state: &State, holder: Holder, bytes: u64) -> Self {
-        Self { holder, bytes, baseline: state.tally().clone(), claimed: Claimed::default() }
+    pub fn new(holder: Holder, bytes: u64) -> Self {
+        Self { holder, bytes: 0, is_critical: false, ledger: Arc::default() }.with_bytes(bytes)
     }
 
     /// The same reserve with another size or holder. Past growth still counts.
     #[must_use]
     pub fn resized(self, holder: Holder, bytes: u64) -> Self {
-        Self { holder, bytes, ..self }
+        Self { holder, ..self }.with_bytes(bytes)
+    }
+
+    fn with_bytes(self, bytes: u64) -> Self {
+        Self { bytes: i64::try_from(bytes).unwrap_or(i64::MAX), ..self }
+    }
+
+    /// Sets whether the daemon uses much more than the shares allow, as after restarts, or with a fragmented heap. A
+    /// tenant whose whole size exceeds a quarter of the reserve may then not grow at all.
+    #[must_use]
+    pub fn critical(self, is_critical: bool) -> Self {
+        Self { is_critical, ..self }
+    }
+
+    /// Adds the charges of applied transactions to their accounts.
+    pub fn record(&self, state: &State, charges: &[Charge]) {
+        let mut ledger = lock(&self.ledger);
+        for charge in charges.iter().filter(|charge| self.bytes_of(charge) != 0) {
+            ledger.add(&accounts(state, &charge.workspace), self.bytes_of(charge));
+        }
+        ledger.prune(state);
     }
 
     /// Claims room for a transaction that is about to be proposed.
     ///
     /// # Errors
-    /// A subtree would exceed its share, or the transaction brings a parcel, a restore or a large copy.
+    /// A subtree would exceed its share, or the transaction brings a large copy of a publication.
     pub fn admit(&self, state: &State, txn: &Txn) -> Result<ReserveClaim, NoRoom> {
-        let mut claim = ReserveClaim { claimed: Arc::clone(&self.claimed), parts: Vec::new() };
-        let is_local = self.holder == Holder::Local;
-        // A move adds no memory, and its demand would visit the whole subtree.
-        for operation in txn.operations.iter().filter(|operation| !matches!(operation, Operation::MoveWorkspace { .. }))
-        {
-            let demand = state.demand(operation);
-            let entries = entry_bytes(state, operation);
-            if entries == 0 && makes_room(state, operation, demand.as_ref()) {
-                continue;
-            }
-            let entries = if is_local { entries } else { 0 };
-            let demand = demand.or_else(|| match operation {
-                Operation::Put(key, _) if entries > 0 => Some(Demand::new(key.cluster(), Use::default())),
-                _ => None,
-            });
-            match demand {
-                Some(demand) => self.charge(state, &demand, entries, &mut claim)?,
-                None if is_local && is_bulk(state, operation) => {
+        let mut claim = ReserveClaim { ledger: Arc::clone(&self.ledger), parts: Vec::new() };
+        for operation in &txn.operations {
+            let Some(charge) = charge_of(state, operation) else {
+                if self.holder == Holder::Local && self.refuses_uncharged(state, operation) {
                     return Err(NoRoom { holder: Holder::Local, path: None });
                 }
-                None => {}
+                continue;
+            };
+            let bytes = self.bytes_of(&charge);
+            if bytes <= 0 {
+                continue;
             }
+
+            let accounts = accounts(state, &charge.workspace);
+            let mut ledger = lock(&self.ledger);
+            let fits = self.expect_share(state, &ledger, &accounts, bytes + self.staged_bytes(state, operation));
+            if fits.is_err() && !is_exempt(state, operation, &mut ledger, &accounts[0], bytes) {
+                fits?;
+            }
+            ledger.add(&accounts, bytes);
+            claim.parts.push((accounts, bytes));
         }
         Ok(claim)
     }
 
-    /// Adds a demand to a claim. The `lasting` bytes stay charged until the shortage ends.
-    fn charge(&self, state: &State, demand: &Demand, lasting: u64, claim: &mut ReserveClaim) -> Result<(), NoRoom> {
-        let bytes = self.memory(demand.adds);
-        if bytes + lasting == 0 {
-            return Ok(());
+    /// Checks that each account can grow by so many bytes.
+    fn expect_share(&self, state: &State, ledger: &Ledger, accounts: &[ClusterId], bytes: i64) -> Result<(), NoRoom> {
+        if self.bytes == 0 {
+            return Err(NoRoom { holder: self.holder.clone(), path: None });
         }
-        let accounts = accounts(state, demand);
-        let mut claimed = self.claimed.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut share, mut above) = (self.bytes, 0_u64);
+
+        let (mut share, mut parent_growth) = (self.bytes, ledger.total());
         for (depth, account) in accounts.iter().enumerate() {
-            let memory = |tally: &Tally| match account {
-                Account::Subtree(id) => self.memory(tally.subtree(id)),
-                Account::Container(id) => self.memory(tally.own(id)),
-            };
-            let now = memory(state.tally()) + claimed.get(account).copied().unwrap_or(0);
-            let before = memory(&self.baseline);
-            let grown = now.saturating_sub(before);
-            let left = share.saturating_sub(above.saturating_sub(grown));
+            let growth = ledger.growth(account);
+            let left = (share - (parent_growth - growth.max(0)).max(0)).max(0);
             share = match depth {
-                0 => left,
-                1..=QUARTERED_DEPTH => left / 4,
+                0 => (left / 4).max(self.bytes / SHARE_DIVISOR_MAX),
+                _ if depth < QUARTERED_LEVELS => left / 4,
                 _ => left - left / 4,
             };
-            if share == 0 || (now + bytes + lasting).saturating_sub(before) > share {
-                let (Account::Subtree(id) | Account::Container(id)) = account;
-                let path = (depth > 0).then(|| state.tree().path(id).unwrap_or_else(|| id.to_string()));
-                return Err(NoRoom { holder: self.holder.clone(), path });
+            if growth + bytes > share || (depth == 0 && self.is_oversized(state, account)) {
+                let path = state.tree().path(account).unwrap_or_else(|| account.to_string());
+                return Err(NoRoom { holder: self.holder.clone(), path: Some(path) });
             }
-            above = grown;
-        }
-        for account in accounts {
-            *claimed.entry(account.clone()).or_default() += bytes + lasting;
-            claim.parts.push((account, bytes));
+            parent_growth = growth;
         }
         Ok(())
     }
 
-    /// Estimates the holder's memory for a use.
-    fn memory(&self, used: Use) -> u64 {
+    fn is_oversized(&self, state: &State, tenant: &ClusterId) -> bool {
+        // Every user needs a container for a first workspace.
+        self.is_critical
+            && !is_container(tenant.as_str())
+            && estimated(state.tally().subtree(tenant)).cast_signed() > self.bytes / 4
+    }
+
+    fn bytes_of(&self, charge: &Charge) -> i64 {
         match self.holder {
-            Holder::Local => memory_here(used),
-            Holder::Region(_) => memory_everywhere(used),
+            Holder::Local => charge.here,
+            Holder::Region(_) => charge.elsewhere,
+        }
+    }
+
+    /// What a restore has staged before this operation. Staged objects cause no events, so no account has them yet.
+    fn staged_bytes(&self, state: &State, operation: &Operation) -> i64 {
+        let Operation::Stage(stage) = operation else { return 0 };
+        state
+            .staged
+            .get(&stage.id)
+            .filter(|_| self.holder == Holder::Local)
+            .map_or(0, |staged| staged.bytes.cast_signed())
+    }
+
+    /// Whether an operation that is charged to no workspace is too large for this shortage.
+    fn refuses_uncharged(&self, state: &State, operation: &Operation) -> bool {
+        match operation {
+            Operation::Put(key, draft) => {
+                draft.bytes.len() > state.get(key).map_or(0, |stored| stored.size()) + COPY_SLACK_BYTES
+            }
+            _ => self.bytes == 0 && grows(operation, state),
         }
     }
 }
 
-/// Estimates the memory of all workspaces and their objects. It ignores that they share text.
-#[must_use]
-pub fn estimated_memory(state: &State) -> u64 {
-    ClusterId::new(ROOT).map_or(0, |root| memory_here(state.tally().subtree(&root)))
+fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
+    ledger.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn memory_here(used: Use) -> u64 {
-    memory_everywhere(used) + used.bytes + used.objects * OBJECT_BYTES
+/// Predicts the charge of an operation; `None` if no workspace causes it, or if it must never be refused.
+fn charge_of(state: &State, operation: &Operation) -> Option<Charge> {
+    match operation {
+        Operation::Put(key, draft) => state.charge_of_put(key, draft),
+        Operation::CreateWorkspace(new) => Some(state.charge_of_creation(new)),
+        Operation::UpdateWorkspace { id, content, .. } => state.charge_of_row(id, content),
+        Operation::Stage(stage) => {
+            Some(charge_of_objects(state, &stage.id, stage.objects.iter().map(|(key, draft)| (key, draft))))
+        }
+        Operation::CreateStaged(workspaces) | Operation::Revival(Revival::Restore { workspaces, .. }) => {
+            charge_of_restore(state, workspaces)
+        }
+        // The last page ends the pause of a move.
+        Operation::Handover(Handover { id, step: Step::Receive(page), .. }) if page.total.is_none() => {
+            let objects = page.objects.iter().filter_map(|(key, draft)| Some((key, draft.as_ref()?)));
+            Some(charge_of_objects(state, id, objects))
+        }
+        _ => None,
+    }
 }
 
-fn memory_everywhere(used: Use) -> u64 {
-    used.derived * DERIVED_COPIES + used.workspaces * WORKSPACE_BYTES
+/// The charge of objects that arrive for a workspace. The other regions hold its publications already, or will learn of
+/// them when it is created.
+fn charge_of_objects<'a>(state: &State, id: &ClusterId, objects: impl Iterator<Item = (&'a Key, &'a Draft)>) -> Charge {
+    let here = objects.filter_map(|(key, draft)| state.charge_of_put(key, draft)).map(|charge| charge.here).sum();
+    Charge { workspace: id.clone(), here, elsewhere: 0 }
 }
 
-/// The accounts that a demand is charged to, the whole tree first.
-fn accounts(state: &State, demand: &Demand) -> Vec<Account> {
-    let own = is_container(demand.workspace.as_str()).then(|| Account::Container(demand.workspace.clone()));
-    let tenants = state.charged(demand).filter(|id| !is_container(id.as_str())).cloned();
-    let subtrees = tenants.chain(ClusterId::new(ROOT).ok()).map(Account::Subtree);
-    let mut accounts: Vec<Account> = own.into_iter().chain(subtrees).collect();
-    accounts.reverse();
-    accounts
+/// The rows of a restored subtree, whose top comes first.
+fn charge_of_restore(state: &State, workspaces: &[NewWorkspace]) -> Option<Charge> {
+    let charges = workspaces.iter().map(|new| state.charge_of_creation(new));
+    charges.reduce(|sum, charge| Charge {
+        here: sum.here + charge.here,
+        elsewhere: sum.elsewhere + charge.elsewhere,
+        ..sum
+    })
 }
 
-/// Whether an operation passes any shortage, because a deletion, a move or a new budget may need it. An object can
-/// grow by such steps only to the end of its size class.
-fn makes_room(state: &State, operation: &Operation, demand: Option<&Demand>) -> bool {
-    let is_small = demand.is_none_or(|demand| demand.adds.bytes + demand.adds.derived <= SLACK_BYTES as u64);
+/// Whether an operation passes beyond its share, because a deletion, a move or a new budget may need it.
+///
+/// An object's JSON can grow by such edits only to the end of its size class. What they add beyond that, by ending the
+/// sharing of text or by labels, draws on the tenant's overdraft.
+fn is_exempt(state: &State, operation: &Operation, ledger: &mut Ledger, tenant: &ClusterId, bytes: i64) -> bool {
+    let demand = state.demand(operation);
+    let json_bytes = demand.as_ref().map_or(0, |demand| demand.adds.bytes + demand.adds.derived);
+    let is_small = json_bytes <= SLACK_BYTES as u64;
     let is_small_edit = is_small && demand.is_none_or(|demand| demand.is_edit);
-    match operation {
+
+    // The server itself writes the start of a deletion, once for each object.
+    let (begins_deletion, is_edit) = match operation {
         Operation::Put(key, draft) if draft.deleting || key.as_bytes().starts_with(LOGICAL_CLUSTERS_PREFIX) => {
-            let begins = draft.deleting && state.get(key).is_some_and(|stored| !stored.deleting());
-            !grows(operation, state) && (begins || is_small_edit)
+            let Some(stored) = state.get(key) else { return false };
+            (draft.deleting && !stored.deleting(), is_small_edit)
         }
-        Operation::UpdateWorkspace { deleting: true, .. } => is_small,
-        Operation::UpdateWorkspace { .. } => is_small_edit,
-        _ => false,
+        Operation::UpdateWorkspace { id, deleting: true, .. } => (!state.is_ending(id), is_small),
+        Operation::UpdateWorkspace { .. } => (false, is_small_edit),
+        _ => return false,
+    };
+    if begins_deletion || !is_edit {
+        return begins_deletion && is_small;
     }
+    // A large object is cut anew at each edit. A small one has at most one skeleton to lose.
+    if bytes <= 4 * SLACK_BYTES as i64 && is_small_object(state, operation) {
+        return true;
+    }
+
+    let overdraft = ledger.overdrafts.entry(tenant.clone()).or_default();
+    let fits = *overdraft + bytes <= OVERDRAFT_BYTES_MAX;
+    if fits {
+        *overdraft += bytes;
+    }
+    fits
 }
 
-/// The memory of the labels and owner references that an operation adds beyond the usual few.
-fn entry_bytes(state: &State, operation: &Operation) -> u64 {
-    let Operation::Put(key, draft) = operation else { return 0 };
-    if is_vital(key.resource()) {
-        return 0;
-    }
-    let before = state.get(key).map_or(0, |stored| stored.labels().len() + stored.owners().len());
-    (draft.labels.len() + draft.owners.len()).saturating_sub(before.max(ENTRIES_COVERED)) as u64 * ENTRY_BYTES
-}
-
-/// Whether an operation that is charged to no workspace is too large for a shortage.
-fn is_bulk(state: &State, operation: &Operation) -> bool {
-    match operation {
-        Operation::Put(key, draft) => {
-            draft.bytes.len() > state.get(key).map_or(0, |stored| stored.size()) + COPY_SLACK_BYTES
-        }
-        _ => grows(operation, state),
-    }
+fn is_small_object(state: &State, operation: &Operation) -> bool {
+    let key = match operation {
+        Operation::Put(key, _) => Some(key),
+        Operation::UpdateWorkspace { id, .. } => state.workspace_key(id),
+        _ => None,
+    };
+    key.and_then(|key| state.get(key)).is_some_and(|stored| stored.size() < crate::chunk::CUT_BYTES_MIN)
 }

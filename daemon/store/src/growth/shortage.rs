@@ -21,6 +21,9 @@ pub struct MemoryShortage {
     pub reserve: u64,
     /// When the daemon last confirmed it, in milliseconds since 1970.
     pub confirmed_ms: u64,
+    /// Whether only small tenants may grow: see [`MemoryReserve::critical`](super::reserve::MemoryReserve::critical).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_critical: bool,
 }
 
 /// The key of a daemon's record.

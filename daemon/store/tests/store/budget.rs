@@ -186,6 +186,8 @@ fn counted(state: &State, top: &ClusterId) -> Use {
         }
         sum.published += bytes(ROLES) + bytes(EXPORTS) + if bytes(EXPORTS) > 0 { bytes(ACCOUNTS) } else { 0 };
         sum.workspaces += sizes(WORKSPACES).len() as u64;
+        let tombstones = state.tree().iter().filter(|(_, node)| node.row.deleted && node.parent == Some(id(member)));
+        sum.derived += tombstones.count() as u64 * hanse_store::tombstone::TOMBSTONE_BYTES;
         sum.derived += bytes(WORKSPACES) + state.get(&definition(member)).map_or(0, |it| it.bytes().len() as u64);
     }
     sum

@@ -3,13 +3,13 @@
 use hanse_store::growth::SLACK_BYTES;
 use hanse_store::txn::Operation;
 
-use crate::rig::{configmap, done, draft_with, id, machine, put, txn};
+use crate::rig::{configmap, create, done, draft_with, id, machine, put, txn, update};
 
 #[test]
 fn what_is_new_or_larger_grows_and_what_makes_room_does_not() {
     let mut machine = machine("eu");
     let old = configmap("root", "old");
-    done(&mut machine, txn(vec![put(&old, "x")]));
+    done(&mut machine, txn(vec![put(&old, "x"), create("a", "root", "a")]));
     let state = machine.hub().view();
     let deleting = Operation::Put(old.clone(), draft_with(&"y".repeat(SLACK_BYTES / 2), true));
     for (operation, grows) in [
@@ -17,6 +17,8 @@ fn what_is_new_or_larger_grows_and_what_makes_room_does_not() {
         (put(&old, &"x".repeat(SLACK_BYTES * 2)), true),
         (put(&old, "y"), false),
         (deleting, false),
+        (update("a", 1, "a lower budget", false), false),
+        (update("a", 1, &"x".repeat(SLACK_BYTES * 2), false), true),
         (Operation::Delete(old.clone()), false),
         (Operation::FinishWorkspace { id: id("a") }, false),
     ] {

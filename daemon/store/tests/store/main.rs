@@ -5,6 +5,7 @@
 mod act;
 mod adoption;
 mod budget;
+mod charge;
 mod deletion;
 mod determinism;
 mod format;
@@ -21,6 +22,7 @@ mod revival;
 mod rig;
 mod snapshot;
 mod staged;
+mod tombstone;
 mod tree;
 mod waiting;
 mod yielding;

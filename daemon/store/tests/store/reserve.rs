@@ -10,12 +10,12 @@ use hanse_store::txn::Operation;
 
 use crate::rig::{configmap, create, done, draft, draft_with, id, key, machine, put, scope, txn, update};
 
-const RESERVE: u64 = 1_600_000;
-/// With its overhead, an object of this much data takes a little less than 10,000 bytes.
-const DATA_BYTES: usize = 9_400;
+const RESERVE: u64 = 800_000;
+/// With its overhead, an object of this much data takes a little less than 5,000 bytes, and shares nothing.
+const DATA_BYTES: usize = 4_500;
 
 /// The workspaces `a` with the children `x` and `y`, `b`, and `homes` with the child `h`.
-fn tenants() -> Machine {
+pub(crate) fn tenants() -> Machine {
     let mut machine = machine("eu");
     for (name, parent) in [("a", "root"), ("x", "a"), ("y", "a"), ("b", "root"), ("homes", "root"), ("h", "homes")] {
         done(&mut machine, txn(vec![create(name, parent, name)]));
@@ -23,10 +23,11 @@ fn tenants() -> Machine {
     machine
 }
 
-fn write(machine: &mut Machine, reserve: &MemoryReserve, operation: Operation) -> Result<(), NoRoom> {
+pub(crate) fn write(machine: &mut Machine, reserve: &MemoryReserve, operation: Operation) -> Result<(), NoRoom> {
     let txn = txn(vec![operation]);
     let _claim = reserve.admit(machine.state(), &txn)?;
     done(machine, txn);
+    reserve.record(machine.state(), machine.charges());
     Ok(())
 }
 
@@ -46,7 +47,7 @@ fn a_tenant_gets_a_quarter_and_its_child_a_sixteenth() {
         [("b", 40, "root:b"), ("x", 10, "root:a:x"), ("h", 40, "root:homes:h"), ("root", 40, "root")]
     {
         let mut machine = tenants();
-        let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
+        let reserve = MemoryReserve::new(Holder::Local, RESERVE);
         assert_eq!(flood(&mut machine, &reserve, workspace), (objects, path.to_owned()));
     }
 }
@@ -57,14 +58,14 @@ fn a_home_in_a_recreated_parent_is_a_tenant() {
     for (name, parent) in [("homes-2", "root"), ("g", "homes-2")] {
         done(&mut machine, txn(vec![create(name, parent, name)]));
     }
-    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(Holder::Local, RESERVE);
     assert_eq!(flood(&mut machine, &reserve, "g"), (40, "root:homes-2:g".to_owned()));
 }
 
 #[test]
 fn floods_leave_room_for_the_quiet_and_a_deletion_gives_room_back() {
     let mut machine = tenants();
-    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(Holder::Local, RESERVE);
     assert_eq!(flood(&mut machine, &reserve, "b").0, 40);
     write(&mut machine, &reserve, Operation::Delete(configmap("b", "c0"))).unwrap();
     write(&mut machine, &reserve, object("b", 0)).unwrap();
@@ -77,17 +78,17 @@ fn floods_leave_room_for_the_quiet_and_a_deletion_gives_room_back() {
 #[test]
 fn writes_in_flight_and_labels_count() {
     let mut machine = tenants();
-    let reserve = MemoryReserve::new(machine.state(), Holder::Local, RESERVE);
+    let reserve = MemoryReserve::new(Holder::Local, RESERVE);
     let admit = |number| reserve.admit(machine.state(), &txn(vec![object("x", number)])).ok();
     let claims: Vec<_> = (0..50).filter_map(admit).collect();
     assert_eq!(claims.len(), 10);
     drop(claims);
     let labelled = |name: &str| {
         let labels = (1000..1500).map(|number| (number.to_string().into(), "".into())).collect();
-        txn(vec![Operation::Put(configmap("x", name), Draft { labels, ..draft("") })])
+        Operation::Put(configmap("x", name), Draft { labels, ..draft("") })
     };
-    reserve.admit(machine.state(), &labelled("first")).unwrap();
-    reserve.admit(machine.state(), &labelled("second")).unwrap_err();
+    write(&mut machine, &reserve, labelled("first")).unwrap();
+    write(&mut machine, &reserve, labelled("second")).unwrap_err();
     write(&mut machine, &reserve, object("x", 0)).unwrap();
 }
 
@@ -98,7 +99,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
     let ends = |bytes| Operation::Put(ending.clone(), draft_with(&"x".repeat(bytes), true));
     done(&mut machine, txn(vec![put(&old, "xx"), ends(4_000)]));
     done(&mut machine, txn(vec![update("y", 1, &"x".repeat(3_900), false)]));
-    let reserve = MemoryReserve::new(machine.state(), Holder::Local, 0);
+    let reserve = MemoryReserve::new(Holder::Local, 0);
     let copy = key("published/clusterroles", "system:published:us", "c", "role");
     for (operation, passes) in [
         (put(&configmap("b", "new"), ""), false),
@@ -118,7 +119,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
         (update("y", 2, &"x".repeat(6_000), true), false),
         (put(&copy, "a revocation"), true),
         (put(&copy, &"x".repeat(DATA_BYTES)), false),
-        (Operation::Stage(Stage { id: id("c"), position: 0, objects: Vec::new() }), false),
+        (Operation::Stage(Stage { id: id("c"), position: 0, objects: vec![(configmap("c", "a"), draft(""))] }), false),
     ] {
         assert_eq!(reserve.admit(machine.state(), &txn(vec![operation.clone()])).is_ok(), passes, "{operation:?}");
     }
@@ -127,7 +128,7 @@ fn without_a_reserve_only_what_makes_room_passes() {
 #[test]
 fn another_regions_reserve_limits_workspaces_and_no_objects() {
     let mut machine = tenants();
-    let reserve = MemoryReserve::new(machine.state(), Holder::Region("us".to_owned()), 100_000);
+    let reserve = MemoryReserve::new(Holder::Region("us".to_owned()), 100_000);
     for number in 0..20 {
         write(&mut machine, &reserve, object("b", number)).unwrap();
     }

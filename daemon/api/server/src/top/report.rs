@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::budget::Measure;
 use hanse_store::budget::tally::Use;
 use hanse_store::state::State;
+use hanse_store::transit::Phase;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::coop::consume_budget;
@@ -55,7 +56,7 @@ pub(super) enum Wanted {
 }
 
 /// The fields of [`Use`] and [`Counts`].
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Figures {
     objects: u64,
@@ -65,6 +66,10 @@ pub(super) struct Figures {
     derived: u64,
     requests: u64,
     refusals: u64,
+    /// Deleted children that still have a row.
+    pub(super) deleted: u64,
+    /// The region to which the reporting one is copying the workspace.
+    pub(super) moving_to: Option<GroupId>,
 }
 
 pub(super) type Rows = Vec<(ClusterId, Figures)>;
@@ -107,6 +112,8 @@ impl Figures {
         self.derived = self.derived.max(other.derived);
         self.requests = self.requests.saturating_add(other.requests);
         self.refusals = self.refusals.saturating_add(other.refusals);
+        self.deleted = self.deleted.max(other.deleted);
+        self.moving_to = self.moving_to.take().or_else(|| other.moving_to.clone());
     }
 }
 
@@ -142,7 +149,10 @@ pub(super) async fn rows(services: &Services, question: &Question) -> Rows {
         let Use { objects, bytes, published, workspaces, derived } =
             if question.subtrees { state.tally().subtree(id) } else { state.tally().own(id) };
         let Counts { requests, refusals } = counts.get(id).copied().unwrap_or_default();
-        (id.clone(), Figures { objects, bytes, published, workspaces, derived, requests, refusals })
+        let deleted = state.tally().tombstones_below(id);
+        let offer = state.transit(id).filter(|transit| matches!(transit.phase, Phase::Offered { .. }));
+        let moving_to = offer.map(|transit| transit.peer);
+        (id.clone(), Figures { objects, bytes, published, workspaces, derived, requests, refusals, deleted, moving_to })
     };
     let (by, count) = match &question.wanted {
         Wanted::These(ids) => return ids.iter().take(CANDIDATES_MAX).map(row).collect(),

@@ -19,6 +19,7 @@ use hanse_store::txn::{Outcome, Refusal};
 use serde_json::{Value, json};
 
 use crate::handover::profile::Settings;
+use crate::handover::room;
 use crate::{merge, survival};
 use hanse_api_kinds::shard::format_of;
 
@@ -60,6 +61,9 @@ pub async fn order(services: &Services, id: &ClusterId, to: &GroupId, dry_run: b
     }
     expect_room(&state, id, target)?;
     expect_selected(&state, id, &workspace, target)?;
+    if let Some(why) = room::lack(&*services.federation, &state, id, to).await {
+        return Err(ApiError::forbidden(subject(&state, id), why));
+    }
     if !dry_run {
         let offer = Handover { id: id.clone(), epoch: cluster.epoch, peer: to.clone(), step: Step::Offer };
         match home.submit(offer.txn(services.clock.wall_ms())).await? {
@@ -181,7 +185,7 @@ fn expect_room(state: &State, id: &ClusterId, target: &RegionView) -> Result<(),
     let to = &target.group;
     let full = |why: &str| Err(ApiError::forbidden(subject(state, id), format!("region {to} {why}")));
     match shard::capacity(state, to.as_str()) {
-        Capacity::Free | Capacity::AboveSoftLimit => {}
+        Capacity::Free | Capacity::AboveSoftLimit | Capacity::LowOnMemory => {}
         Capacity::AtHardLimit => return full("has reached its limit of workspaces: choose another one"),
         Capacity::ShortOfMemory => return full("is short of memory: choose another one"),
         Capacity::Cordoned => return full("is cordoned: choose another one"),
