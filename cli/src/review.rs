@@ -82,6 +82,11 @@ impl Response {
         text
     }
 
+    /// The regions that have not been compared yet.
+    pub(crate) fn waiting(&self) -> &[String] {
+        &self.review.waiting
+    }
+
     pub(crate) fn advice(&self) -> String {
         format!("when you have dealt with it: hanse review --region {} --confirm\n", self.region)
     }

@@ -8,9 +8,12 @@ use serde_json::{Value, json};
 
 use crate::client::{self, Client, ClientError};
 use crate::output::agrees;
+use crate::review;
 
 /// The daemon reads its whole log and writes a snapshot before it serves again.
 const RESTART_MAX: Duration = Duration::from_secs(600);
+/// After this time the command prints the review as far as it has come.
+const COMPARISON_MAX: Duration = Duration::from_secs(20);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Deserialize)]
@@ -107,14 +110,32 @@ pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: boo
         Err(error) => return Err(error),
     }
     let Lineage { lineage, url, .. } = restarted(&standby, &plan, &before)?;
+    let review = compared(&standby, &plan);
     if as_json {
-        return Ok(format!("{:#}\n", json!({"plan": answer, "lineage": lineage, "url": url})));
+        let review = review.map(|(value, _)| value["review"].clone());
+        return Ok(format!("{:#}\n", json!({"plan": answer, "lineage": lineage, "url": url, "review": review})));
     }
+
+    let review = review.map(|(_, review)| (review.describe(), review.advice())).filter(|(text, _)| !text.is_empty());
+    let (found, advice) = review.unwrap_or_default();
     Ok(format!(
         "{} is region {region} now, at {url}\nit is the only voter: docs/operate/disaster.md tells how to add others, \
-         and how to go back\n",
+         and how to go back\n{found}{advice}",
         plan.name
     ))
+}
+
+/// The review of the new lineage, once it is compared with the regions that it reaches. `None` from version 0.3.
+fn compared(standby: &Client, plan: &Plan) -> Option<(Value, review::Response)> {
+    let begun = Instant::now();
+    loop {
+        let value = standby.ask(&json!({"request": "review"})).ok()?;
+        let review: review::Response = client::read(&value).ok()?;
+        if review.waiting().iter().all(|region| plan.unreachable.contains(region)) || begun.elapsed() > COMPARISON_MAX {
+            return Some((value, review));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
 }
 
 /// The first daemon of the region that accepts, with its plan.

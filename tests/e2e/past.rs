@@ -16,7 +16,7 @@ const FUNCTIONS: &str = r#"
 exec 2>&1
 data=$(dirname "$KUBECONFIG")
 export HANSE_DATA_DIR=$data
-server() { sed -n 's#^listen = "\(.*\)"#https://\1#p' $data/$1/hansed.toml | head -1; }
+server() { sed -n 's|^listen = "\(.*\)"|https://\1|p' $data/$1/hansed.toml | head -1; }
 at() { kubectl -s $(server $1)/clusters/$2 "${@:3}"; }
 token() { kubectl --kubeconfig $1.yaml config view --raw -o 'jsonpath={.users[0].user.token}'; }
 as() { at $2 $3 --token $(token $1) "${@:4}"; }
@@ -63,7 +63,10 @@ async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -
         fails("as bob us-1 root:shop get secrets", &["Forbidden"]),
         works("at us-1 root get ws", &["shop ", " eu ", "shop-", " us ", "studio "]),
         works("hanse status", &["cannot decide: in root:shop-", "was deleted", "hanse review --region us"]),
-        works("hanse review --region us --confirm", &["root:studio: the workspace was renamed or moved from root:lab", "confirmed"]),
+        works(
+            "hanse review --region us --confirm",
+            &["root:studio: the workspace was renamed or moved from root:lab", "confirmed"],
+        ),
         works("hanse status >status; ! grep 'older state' status", &[]),
     ])?;
     end(federation)
@@ -91,7 +94,10 @@ async fn a_takeover_by_a_standby_that_lags_undoes_no_revocation() -> Result<()> 
     federation.start("eu-2")?;
 
     shell.run_all(&[
-        works("await hanse --socket $data/eu-2/admin.sock members; hanse region takeover eu --yes", &["is region eu now", "to dave", "user adam"]),
+        works(
+            "await hanse --socket $data/eu-2/admin.sock members; hanse region takeover eu --yes",
+            &["is region eu now", "user adam", "to dave"],
+        ),
         fails("as dave eu-2 root:shop get secrets", &["Forbidden"]),
         fails("as dave us-1 root:shop get secrets", &["Forbidden"]),
         fails("as adam eu-2 root:shop get secrets", &["Forbidden"]),
@@ -133,7 +139,10 @@ async fn users_outlast_the_region_of_root_and_come_back_after_its_empty_start() 
     federation.start("eu-1")?;
     federation.ready("eu-1").await?;
     shell.run_all(&[
-        works("hanse status; true", &["has lost users or issuers that other regions had: alice\n", "hanse user restore"]),
+        works(
+            "hanse status; true",
+            &["has lost users or issuers that other regions had: alice\n", "hanse user restore"],
+        ),
         fails("as alice eu-1 root:shop get configmaps", &["must be logged in"]),
         works("hanse user restore", &["user   alice", "count again"]),
         works("as alice us-1 root:shop get configmaps", &["kube-root-ca.crt"]),
@@ -162,12 +171,24 @@ const CREDENTIALS: &[Step] = &[
     ),
     works(
         "hanse user remove alice",
-        &["certificates signed by root:acme:shop have ended", "the grants in root:acme, root:acme:shop, root:homes:", "hanse revoke alice --all"],
+        &[
+            "certificates signed by root:acme:shop have ended",
+            "the grants in root:acme, root:acme:shop, root:homes:",
+            "hanse revoke alice --all",
+        ],
     ),
     fails("sh certified", &["must be logged in"]),
     works("add alice", &["has grants already", "has a home already", "hanse revoke alice --all"]),
-    works("hanse revoke alice --all </dev/null", &["root:acme:shop", "role cluster-admin", "the home is closed", "ended 4 grants of alice"]),
+    works(
+        "hanse backup workspace -q root:acme:shop --to shop.backup; hanse revoke alice --all </dev/null",
+        &["root:acme:shop", "role cluster-admin", "the home is closed", "ended 4 grants of alice"],
+    ),
     fails("as alice eu-1 root:acme:shop get secrets", &["Forbidden"]),
+    works(
+        "hanse restore workspace --from shop.backup --to root:again --region eu",
+        &["grants of the user alice are left out"],
+    ),
+    fails("as alice eu-1 root:again get secrets", &["Forbidden"]),
     works("hanse ws '~' --kubeconfig alice.yaml; kubectl --kubeconfig alice.yaml get secrets", &["No resources found"]),
     works(
         "hanse backup region -q --region us --to us.backup; cp $KUBECONFIG old.yaml; hanse user rotate kcp-admin >admin.yaml",
@@ -186,7 +207,10 @@ async fn ended_credentials_stay_ended_and_a_name_loses_all_that_it_holds() -> Re
     shell.run_all(&[
         fails("at us-1 root:acme get configmaps", &["must be logged in"]),
         fails("at eu-1 root get configmaps", &["must be logged in"]),
-        works("as admin us-1 root:acme get configmaps; hanse user list --kubeconfig admin.yaml", &["kube-root-ca.crt", "kcp-admin"]),
+        works(
+            "as admin us-1 root:acme get configmaps; hanse user list --kubeconfig admin.yaml",
+            &["kube-root-ca.crt", "kcp-admin"],
+        ),
     ])?;
     end(federation)
 }

@@ -7,8 +7,8 @@
 mod credentials;
 mod encryption;
 mod memory;
-mod review;
 mod recovery;
+mod review;
 mod room;
 
 use std::collections::BTreeMap;

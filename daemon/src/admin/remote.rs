@@ -102,7 +102,9 @@ fn parse(method: &Method, name: &str, query: &Query) -> Result<Request, ApiError
     // kubectl adds `timeout`, which the server has applied.
     for (key, text) in query.pairs().filter(|(key, _)| *key != "timeout") {
         let value = match key {
-            "recursive" | "copy" | "ask" | "drill" | "announce" | "dry_run" => text.parse().map_or_else(|_| text.into(), Value::Bool),
+            "recursive" | "copy" | "ask" | "drill" | "announce" | "dry_run" => {
+                text.parse().map_or_else(|_| text.into(), Value::Bool)
+            }
             "ids" | "released" | "names" => query.all(key).collect(),
             "options" => return Err(ApiError::BadRequest("give each option as a parameter of its own".to_owned())),
             _ => text.into(),

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_http::federation::{Federation, NameReservation};
+use hanse_api_revocation::revoked_since::RevokedSince;
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
 use hanse_api_workspace::restore::effects::Effects;
@@ -92,6 +93,13 @@ struct Contents {
     identities: Identities,
     grants: Grants,
     effects: Effects,
+    source: Source,
+}
+
+/// A backup's file, and the subjects that its bindings lose.
+struct Source {
+    file: PathBuf,
+    revoked: RevokedSince,
 }
 
 impl Restorer {
@@ -111,24 +119,26 @@ impl Restorer {
         if self.api.is_closed() {
             return Err("this daemon serves no more: ask another one".to_owned());
         }
-        let (path, request) = (file.clone(), extract::Request::new(&**self.federation.local(), to, options));
-        let reading = tokio::task::spawn_blocking(move || request.extract(&path).and_then(|()| contents(&path))).await;
+        let home = self.federation.local();
+        let (state, request) = (home.read_local(), extract::Request::new(&**home, to, options));
+        let read = move || request.extract(&file).and_then(|()| contents(&file, &state));
+        let reading = tokio::task::spawn_blocking(read).await;
         let contents = reading.map_err(|error| error.to_string())??;
         if to == ROOT {
-            return Box::pin(self.restore_root(file, contents, options)).await;
+            return Box::pin(self.restore_root(contents, options)).await;
         }
-        Box::pin(self.restore_below((file, contents), to, options, unready)).await
+        Box::pin(self.restore_below(contents, to, options, unready)).await
     }
 
     /// Restores to a path below `root`.
     async fn restore_below(
         &self,
-        (file, contents): (PathBuf, Contents),
+        contents: Contents,
         to: &str,
         options: &RestoreOptions,
         unready: BoxFuture<'_, Option<String>>,
     ) -> Result<Value, String> {
-        let Contents { head, digest, mut clusters, uids, identities, grants, effects } = contents;
+        let Contents { head, digest, mut clusters, uids, identities, grants, effects, source } = contents;
         let original = clusters.first().ok_or("the backup holds no workspace")?.id.clone();
         let view = self.view(&clusters, &options.released).await?;
         let (parent, parent_path, name) = place(&view, to)?;
@@ -164,6 +174,7 @@ impl Restorer {
         verdict.notes.extend(avoid_names(&view, &mut clusters, &kept, &id));
         verdict.notes.push(grants.summary(head.time_ms));
         verdict.notes.extend(if is_ours { grants.revoked(&view) } else { Vec::new() });
+        verdict.notes.extend(source.revoked.notes());
         let uids = uids.into_iter().filter(|(id, _)| !kept.contains(id)).flat_map(|(_, uids)| uids).collect();
         let identities =
             if is_ours && original.as_str() != ROOT { identities.renewed(&id, &kept) } else { BTreeMap::new() };
@@ -175,7 +186,7 @@ impl Restorer {
         if options.announce && !starts.is_empty() {
             return Ok(json!({ "starts": starts }));
         }
-        let filled = Box::pin(self.fill((&plan, &verdict), &id, file, &view)).await;
+        let filled = Box::pin(self.fill((&plan, &verdict), &id, &source, &view)).await;
         Ok(told(&top, false, self.unstage_after(filled, id).await?, &verdict.notes))
     }
 
@@ -204,7 +215,7 @@ impl Restorer {
         &self,
         (plan, verdict): (&Plan, &Verdict),
         id: &ClusterId,
-        file: PathBuf,
+        source: &Source,
         view: &State,
     ) -> Result<u64, String> {
         let mut workspaces = plan.workspaces(self.clock.wall_ms());
@@ -215,7 +226,7 @@ impl Restorer {
                 "the parent does not admit the workspace: {why}: restore to another path, or change the parent's policy"
             )
         })?;
-        let position = self.stage_all(plan, id, file).await?;
+        let position = self.stage_all(plan, id, source).await?;
         first.reserved = self.reserve(view, first).await?;
         let first = &first.clone();
         let here = view.home_of(&first.parent) == Some(self.federation.local().group());
@@ -232,16 +243,18 @@ impl Restorer {
     }
 
     /// Stages all objects of the file. Returns their number.
-    async fn stage_all(&self, plan: &Plan, id: &ClusterId, file: PathBuf) -> Result<u64, String> {
+    async fn stage_all(&self, plan: &Plan, id: &ClusterId, source: &Source) -> Result<u64, String> {
         // The plan is pure: a blocking thread reads the objects, and this task rewrites and submits them.
         let mut position = 0;
         for rank in Rank::ALL {
             let (sender, mut read) = mpsc::channel(OBJECTS_WAITING_MAX);
-            let path = file.clone();
+            let path = source.file.clone();
             let reading = tokio::task::spawn_blocking(move || objects(&path, rank, &sender));
             let mut batch = Batch::default();
             while let Some((key, bytes)) = read.recv().await {
-                let (key, draft) = plan.object(&key, &bytes).map_err(|error| error.to_string())?;
+                let stripped = source.revoked.strip(&key, &bytes);
+                let (key, draft) =
+                    plan.object(&key, stripped.as_deref().unwrap_or(&bytes)).map_err(|error| error.to_string())?;
                 if batch.push(key, draft) {
                     position = self.stage(id, position, &mut batch).await?;
                 }
@@ -460,10 +473,10 @@ fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str), i
 }
 
 /// Verifies a whole file, and collects its logical clusters and the uids of its objects. Blocks.
-fn contents(path: &Path) -> Result<Contents, String> {
+fn contents(path: &Path, state: &State) -> Result<Contents, String> {
     let open = || File::open(path).map(BufReader::new).map_err(|error| error.to_string());
     let (head, whole) = verify(open()?).map_err(|error| error.to_string())?;
-    let mut effects = Effects::default();
+    let (mut effects, mut revoked) = (Effects::default(), RevokedSince::of(state, head.time_ms));
     let (mut clusters, mut identities, mut grants) = (Vec::new(), Identities::default(), Grants::default());
     let mut uids: BTreeMap<ClusterId, Vec<Box<str>>> = BTreeMap::new();
     let (reader, _) = Reader::new(open()?).map_err(|error| error.to_string())?;
@@ -480,7 +493,7 @@ fn contents(path: &Path) -> Result<Contents, String> {
                 let uid = object.metadata.uid.filter(|uid| !uid.is_empty());
                 uids.entry(key.cluster()).or_default().extend(uid.map(String::into_boxed_str));
                 identities.note(&key, &bytes);
-                grants.note(&key, &bytes);
+                grants.note(&key, revoked.note(&key, &bytes).as_deref().unwrap_or(&bytes));
                 effects.note(&key, &bytes);
             }
         }
@@ -491,7 +504,8 @@ fn contents(path: &Path) -> Result<Contents, String> {
             ));
         }
     }
-    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants, effects })
+    let source = Source { file: path.to_owned(), revoked };
+    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants, effects, source })
 }
 
 /// Deserializes only the uid of an object.

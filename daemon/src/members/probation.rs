@@ -72,7 +72,7 @@ mod tests {
             let status = FollowerStatus {
                 matched: Some(LogIndex(matched)),
                 lag: 7 - matched,
-                lag_age: std::time::Duration::ZERO,
+                lag_age: Duration::ZERO,
                 heard: None,
                 is_live,
             };

@@ -106,8 +106,8 @@ const EXAMPLES: &str = "Examples:
 
 For a region that has lost all of its daemons. Where the disk of one is whole, `hansed recover` may bring back more. Stop what \
 may be left of them first, and never start their old data directories again. The restored daemon is the region's only member; \
-the others join it anew. What the backup holds is as it was then; what came later is lost, but for the names of workspaces, \
-which other regions know: these come back as workspaces with the condition ContentLost. Clients that watch are told to list \
+the others join it anew. What came after the backup is lost, except for what other regions know. Newer workspaces come \
+back with the condition ContentLost, and newer names and revocations count: `hanse review` lists them. Clients that watch are told to list \
 again. After an interruption, type the same command again. docs/operate/backup.md tells the rest.";
 
 /// Restores a region, and prints what has changed and the next commands.
@@ -222,13 +222,15 @@ async fn write_data(
         ),
         Some(Head { revision, workspaces, objects, .. }) => format!(
             "restored region {region} at revision {revision}: {workspaces} workspaces, {objects} objects\n\
-             it goes on at revision {begun}; what came after the backup is lost\n{access}"
+             it goes on at revision {begun}; what came after the backup is lost\n{access}\n\
+             the region itself repeats those that other regions know, at its start: `hanse review` lists them"
         ),
         None => format!(
             "region {region} begins empty at revision {begun}\n\
              its workspaces come back from the other regions without their objects, with the condition ContentLost{}",
             if *region == config.founder {
-                "\nroot is founded again with ContentLost, unless it had moved away: `hanse status` tells what to type"
+                "\nroot is founded again with ContentLost, unless it had moved away: `hanse status` tells what to type\n\
+                 `hanse user restore` takes back the users and issuers that the other regions hold"
             } else {
                 ""
             }

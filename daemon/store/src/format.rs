@@ -15,7 +15,7 @@
 //! | 5 | the founding region adopts the workspaces of a removed region: commands of version 6 |
 //! | 6 | a workspace moves to another group: commands of version 7, rows of version 2, objects in transit in snapshots |
 //! | 7 | the state machine checks budgets, and quotas of whole workspaces: commands of version 8, skeletons in snapshots |
-//! | 8 | a new lineage yields to newer names and refusals, and memory is charged as it is held: commands of version 9 |
+//! | 8 | a new lineage yields to newer names, `root` can be lost, drills are marked, and tombstones expire: commands of version 9 |
 
 /// The format of the first release, and of a group that was never raised.
 pub const FIRST: u8 = 1;

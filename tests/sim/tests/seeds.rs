@@ -69,6 +69,22 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
 }
 
 #[test]
+#[ignore = "slow: two runs"]
+fn tenants_keep_their_names_and_refusals_when_a_standby_that_lags_takes_over() {
+    let shape = Shape { tenants: Some(true), layout: Some(Layout::Standby), daemons: Some(1), ..shape() };
+    let mut verbs = BTreeSet::new();
+    for seed in 1..=2 {
+        let report = run(seed, &shape, 0).unwrap();
+        let again = format!("hanse-sim run --seed {seed} --chaos 6 --daemons 1 --tenants true --sites standby");
+        assert_eq!(report.broken, None, "seed {seed}; again: {again}");
+        verbs.extend(report.verbs.into_keys());
+    }
+    for verb in ["take over by a standby that lags", "check who holds each path", "revoke"] {
+        assert!(verbs.contains(verb), "no seed does this: {verb}");
+    }
+}
+
+#[test]
 #[ignore = "slow: eight runs"]
 fn a_seed_gives_the_same_run_each_time() {
     for seed in 1..=4 {

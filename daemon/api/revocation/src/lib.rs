@@ -11,7 +11,8 @@
 //! It must not know routing or verbs. It writes to the group directly: no policy of a tenant can prevent a revocation.
 //!
 //! Reading order: `narrowing`, [`journal`], [`witness`], [`comparison`], [`review`], [`lost_people`]. Two commands stand
-//! beside them: [`rotation`] replaces a token, and [`everywhere`] ends all that a name holds.
+//! beside them: [`rotation`] replaces a token, and [`everywhere`] ends all that a name holds, also in a
+//! workspace's backup ([`revoked_since`]).
 
 mod error;
 mod narrowing;
@@ -26,6 +27,7 @@ pub mod comparison;
 
 pub mod everywhere;
 mod holdings;
+pub mod revoked_since;
 pub mod rotation;
 
 pub use error::RevocationError;

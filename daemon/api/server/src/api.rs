@@ -1,6 +1,7 @@
 //! The API server, one for each daemon. It serves requests from clients ([`Api::respond`]) and requests that other
 //! daemons forward here ([`Api::serve_forwarded`]).
 
+mod background;
 mod counting;
 pub mod people;
 pub mod revocation;
@@ -11,9 +12,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt;
-use hanse_api_mount::reconciler::MountReconciler;
-use hanse_api_workspace::handover::Mover;
-use hanse_api_workspace::handover::migration::Migrator;
 use hanse_base::clock::Clock;
 use hanse_base::id::GroupId;
 use hanse_base::pulse::Pulse;
@@ -51,8 +49,6 @@ use hanse_api_context::metrics::{Metrics, Origin, RequestLabels};
 use hanse_api_context::services::{ConcurrencyPermit, Services};
 use hanse_api_context::traffic::Traffic;
 use hanse_api_egress::waits;
-use hanse_api_export::cache::reconciler::CacheReconciler;
-use hanse_api_export::reconciler::ExportReconciler;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::federation::envelope::all_headers;
 use hanse_api_http::federation::{ClientCredentials, Federation, ForwardedRequest, ForwardedResponse};
@@ -67,7 +63,6 @@ use hanse_api_http::status::ApiError;
 use hanse_api_kinds::crds::CrdCache;
 use hanse_api_mount::concurrency_limit::ConcurrencyLimit;
 use hanse_api_mount::tunnels::Tunnels;
-use hanse_api_publication::lag::Lags;
 use hanse_api_publication::region_keys::RegionKeys;
 use hanse_api_workspace::restore::signer::Signer;
 use hanse_api_workspace::{arrival, distrust};
@@ -480,53 +475,6 @@ impl Api {
     #[must_use]
     pub fn restore_signer(&self) -> Signer {
         Signer::of(&self.services)
-    }
-
-    /// The reconciler of exports and bindings, for the group's leader to run.
-    #[must_use]
-    pub fn export_reconciler(&self) -> ExportReconciler {
-        ExportReconciler::new(Arc::clone(&self.services))
-    }
-
-    /// The reconciler of cached resources, for the group's leader to run.
-    #[must_use]
-    pub fn cache_reconciler(&self) -> CacheReconciler {
-        CacheReconciler::new(Arc::clone(&self.services))
-    }
-
-    /// Records in the group which exports providers watch on this daemon, until `stop` is set. Every daemon runs it.
-    pub async fn record_providers(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        tokio::select! {
-            biased;
-            _ = stop.wait_for(|stop| *stop) => {}
-            () = hanse_api_export::presence::keep_renewed(&self.services) => {}
-        }
-    }
-
-    /// The lag of the copies of other groups' publications. Every daemon runs [`Lags::watch`] for each of those groups.
-    #[must_use]
-    pub fn lags(&self) -> &Arc<Lags> {
-        &self.services.policies.lags
-    }
-
-    /// The reconciler of moves between regions, for the group's leader to run.
-    #[must_use]
-    pub fn move_reconciler(&self) -> Mover {
-        Mover::new(Arc::clone(&self.services))
-    }
-
-    /// The reconciler of LogicalClusterMigrations, for the group's leader to run.
-    #[must_use]
-    pub fn migration_reconciler(&self) -> Migrator {
-        Migrator::new(Arc::clone(&self.services))
-    }
-
-    /// The reconciler of mounted clusters, for the group's leader to run.
-    #[must_use]
-    pub fn mount_reconciler(&self) -> MountReconciler {
-        let Services { tunnels, federation, clock, random, egress, .. } = &*self.services;
-        let (tunnels, egress) = (Arc::clone(tunnels), Arc::clone(egress));
-        MountReconciler::new(tunnels, Arc::clone(federation), Arc::clone(clock), Arc::clone(random), egress)
     }
 
     /// Adds the metrics of the rest of the daemon to `/metrics`. Only the first call has an effect.

@@ -1,7 +1,6 @@
 //! Gives a `root` that has lost its objects those of a backup. It has no parent to ask and no name to reserve.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 use hanse_api_http::federation::locate::root;
 use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
@@ -11,15 +10,14 @@ use hanse_store::state::ROOT;
 use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
-use super::{Contents, RestoreOptions, Restorer, is_back, unread};
+use super::{Contents, RestoreOptions, Restorer, Source, is_back, unread};
 use crate::admin::recovery::lost_root;
 
 impl Restorer {
     /// Like [`Restorer::restore`], for the path `root`.
     pub(super) async fn restore_root(
         &self,
-        file: PathBuf,
-        Contents { head, digest, clusters, grants, .. }: Contents,
+        Contents { head, digest, clusters, grants, source, .. }: Contents,
         options: &RestoreOptions,
     ) -> Result<Value, String> {
         let id = root();
@@ -48,13 +46,14 @@ impl Restorer {
         let plan = Plan::with(target, clusters, BTreeSet::new(), renewal).map_err(|error| error.to_string())?;
 
         let stage = derived_id(&[b"root", &digest]);
-        let filled = self.fill_root(&plan, &stage, file, epoch).await;
-        Ok(response(false, self.unstage_after(filled, stage).await?, &[grants.summary(head.time_ms)]))
+        let filled = self.fill_root(&plan, &stage, &source, epoch).await;
+        let notes = Vec::from_iter([grants.summary(head.time_ms)].into_iter().chain(source.revoked.notes()));
+        Ok(response(false, self.unstage_after(filled, stage).await?, &notes))
     }
 
     /// Stages the objects, then commits them and removes the mark.
-    async fn fill_root(&self, plan: &Plan, stage: &ClusterId, file: PathBuf, epoch: Epoch) -> Result<u64, String> {
-        let position = self.stage_all(plan, stage, file).await?;
+    async fn fill_root(&self, plan: &Plan, stage: &ClusterId, source: &Source, epoch: Epoch) -> Result<u64, String> {
+        let position = self.stage_all(plan, stage, source).await?;
         let workspaces = plan.workspaces(self.clock.wall_ms());
         let first = workspaces.first().cloned().ok_or("the backup holds no workspace")?;
 

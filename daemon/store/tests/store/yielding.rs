@@ -5,7 +5,7 @@ use hanse_store::txn::{Operation, Txn};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 
 use crate::restored::{NOW_MS, copy, parts, revived};
-use crate::rig::{create, deliver, done, group, id, raised, reloaded, rename, snapshot, txn, update};
+use crate::rig::{create, deliver, done, group, id, key, raised, reloaded, rename, snapshot, txn, update};
 
 /// The steps of a comparison with one group. Then the two exchange their changes.
 fn compare(restored: &mut Machine, other: &mut Machine) {
@@ -28,7 +28,8 @@ fn compare(restored: &mut Machine, other: &mut Machine) {
 
 fn delete(machine: &mut Machine, workspace: &str) {
     let version = machine.state().tree().get(&id(workspace)).unwrap().row.version;
-    done(machine, txn(vec![update(workspace, version, "", true)]));
+    let namespace = Operation::Delete(key("namespaces", workspace, "", "default"));
+    done(machine, txn(vec![update(workspace, version, "", true), namespace]));
     done(machine, txn(vec![Operation::FinishWorkspace { id: id(workspace) }]));
 }
 

@@ -52,7 +52,7 @@ pub(super) fn binding(key: &Key, older: &Value, newer: Option<&Value>) -> Option
     if !gone.is_empty() {
         let more = if gone.len() > NAMED_MAX { format!(" and {} more", gone.len() - NAMED_MAX) } else { String::new() };
         let names = gone[..gone.len().min(NAMED_MAX)].join(", ");
-        reasons.push(format!("no longer gave the role {} to {names}{more}", role_of(older).0));
+        reasons.push(format!("stopped giving the role {} to {names}{more}", role_of(older).0));
     }
     reasons
         .extend(newer.filter(|_| key.namespace().is_empty()).and_then(|newer| end_platform_roles(&mut object, newer)));

@@ -126,7 +126,7 @@ fn field<'a>(list: &'a Value, name: &str) -> Vec<&'a str> {
 }
 
 impl Region {
-    async fn reconcile(&self) {
+    pub(crate) async fn reconcile(&self) {
         let mut reconciler = self.reconciler.lock().await;
         for _ in 0..50 {
             let are_cached = self.caches.lock().await.step().await.unwrap();

@@ -80,6 +80,7 @@ async fn revoked_grants_stay_revoked_and_no_copy_gives_one() {
     let (us, bindings) = (&all[1], format!("{GLOBEX}{RBAC}/clusterrolebindings"));
     us.grant(GLOBEX, "alice", "cluster-admin").await;
     us.grant(GLOBEX, "bob", "cluster-admin").await;
+    spread(&all).await;
     let saved = backup(us);
     us.delete(&format!("{bindings}/cluster-admin-alice")).await.expect(200);
     us.merge(&format!("{bindings}/cluster-admin-bob"), &subjects(&["bob", "alice"])).await.expect(200);
@@ -92,7 +93,7 @@ async fn revoked_grants_stay_revoked_and_no_copy_gives_one() {
         compare_with_all(&all, 1).await;
         assert_eq!([status(us, "alice", MAPS).await, status(us, "bob", MAPS).await], [403, 200]);
         let found = review(us).await;
-        let expected = "ClusterRoleBinding cluster-admin-alice no longer gave the role cluster-admin to alice";
+        let expected = "ClusterRoleBinding cluster-admin-alice stopped giving the role cluster-admin to alice";
         assert_eq!((texts(&found.repeated), texts(&found.undecided)), (vec![expected], vec![]));
         spread(&all).await;
     }
