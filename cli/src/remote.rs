@@ -114,9 +114,9 @@ impl Remote {
         let former = noted.reached()?.server().0.to_owned();
         let mut current = self.kube.regions().unwrap_or_default().into_iter();
         let Some(moved) = current.find(|other| other.name == region && other.server != former) else {
-            return Err(ClientError::Refused(format!(
-                "region {region} cannot be asked: {failure}; if it has another address now, type `hanse kubeconfig update`"
-            )));
+            let ClientError::NoResponse { server, why } = failure else { return Err(failure) };
+            let why = format!("{why} (if region {region} has another address now, type `hanse kubeconfig update`)");
+            return Err(ClientError::NoResponse { server, why });
         };
 
         say(&format!(

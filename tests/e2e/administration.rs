@@ -39,7 +39,10 @@ const STEPS: &[Step] = &[
     fails("hanse explain 'root:a&path=root' --context eu", &["root:a&path=root"]),
     fails("hanse backup region --region ap --to ap.backup --context eu", &["there is no region ap"]),
     fails("hanse status --context eu --data-dir $data", &["cannot be used with"]),
-    works("mkdir hanse-data; hanse status; rmdir hanse-data", &["there is no daemon in hanse-data"]),
+    works(
+        "mkdir hanse-data; hanse status; hanse region; rmdir hanse-data",
+        &["as eu-1 sees it", "give --data-dir hanse-data"],
+    ),
     fails("kubectl --context base get --raw /admin/tokens", &["NotFound"]),
     works("kubectl --context base get --raw '/admin/status?request=tokens'", &["\"daemons\""]),
     fails("kubectl --context base get --raw '/admin/remove?name=us-1'", &["MethodNotAllowed"]),

@@ -137,7 +137,7 @@ fn the_backups_of_every_released_format_are_restored() -> Result<()> {
             let region = directory.join("eu-1");
             fs::remove_dir_all(region.join("data"))?;
             let output = Command::new(&hansed)
-                .args(["restore", "--from"])
+                .args(["restore", "--alone", "--from"])
                 .arg(directory.join("eu.backup"))
                 .arg("--config")
                 .arg(region.join("hansed.toml"))

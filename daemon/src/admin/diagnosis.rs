@@ -702,10 +702,10 @@ mod tests {
     }
 
     #[test]
-    fn the_parcel_of_root_is_dropped_without_a_file() {
+    fn the_parcel_of_root_is_saved_like_any_other() {
         let parcels = vec!["shop".to_owned(), "root".to_owned()];
         let found = found(|regions| regions[1].daemons[0].tree.as_mut().unwrap().parcels = parcels);
-        for command in ["parcel shop --region us --to FILE --drop", "parcel root --region us --drop"] {
+        for command in ["parcel shop --region us --to FILE --drop", "parcel root --region us --to FILE --drop"] {
             assert!(found.iter().any(|one| one.remedy.ends_with(command)), "{command}");
         }
     }

@@ -26,9 +26,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::peers::directory::Directories;
+use crate::peers::displacement::Suspect;
 use crate::replica::notice::{Exchange, Exchanged, Notice, SignedNotice, Statement, Trust};
 use crate::replica::{lineage, succession};
-use crate::status::Displacement;
 
 /// The timeout of one commit. The sender of a notice waits for it.
 const COMMIT_MAX: Duration = Duration::from_millis(1500);
@@ -106,9 +106,12 @@ impl Fence {
             return Err("the notice names a daemon of another region".to_owned());
         }
         // The links to the old daemons close once the notice is taken.
-        let displacement = Displacement::by(&notice, self);
+        let suspect = Suspect::of(&notice, self);
         let is_news = self.take(notice.clone());
-        if let Some(displacement) = displacement.filter(|_| is_news) {
+        if is_news
+            && let Some(suspect) = suspect
+            && let Some(displacement) = suspect.confirmed(&self.config).await
+        {
             tracing::warn!(%region, daemon = displacement.daemon, "a new lineage replaces one that still runs");
             drop(self.submit(Vec::new(), vec![displacement.put()]).await);
         }

@@ -58,6 +58,7 @@ pub(crate) fn isolated(mut config: Config) -> Result<Config, PkiError> {
     let own = config.daemon;
     config.members.retain(|member| member.daemon == own);
     config.learners.clear();
+    config.joined = false;
     // The living daemons may dial the configured port, which may have been that of one of them.
     config.peers.listen = (Ipv4Addr::LOCALHOST, 0).into();
     config.egress = AddressRules::closed();

@@ -220,3 +220,38 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
     ensure!(rig.federation.panics()?.is_empty(), "{:?}", rig.federation.panics()?);
     Ok(())
 }
+
+/// The agent delivers the copy, which is restored after the drill. So it has had its chance to deliver the drill.
+const DRILL: &[Step] = &[
+    works(
+        "hanse api publish --from root:kube --export compute --workloads --for group:system:authenticated && shows 'is bound' hanse api bind --kubeconfig alice root:compute --accept all
+         deployment web '' '' | a apply -f - && a rollout status deploy/web && hanse backup workspace -q root:shop --to shop.backup",
+        &["successfully rolled out"],
+    ),
+    works(
+        "hanse restore workspace --from shop.backup --to root:trial --drill --region us
+         trial() { kubectl -s $SERVER/clusters/root:trial \"$@\"; }
+         trial get deploy web -o name && deployment more '' '' | trial apply -f - && ! trial get pods",
+        &["it is a drill", "deployment.apps/web", "deployment.apps/more created", "which no cluster sees"],
+    ),
+    works(
+        "hanse restore workspace --from shop.backup --to root:twin --copy --region us && shows web owner -n twin-default get deploy >/dev/null
+         echo \"<$(owner get deploy -A -o jsonpath='{.items[*].metadata.namespace}')>\"",
+        &["the copy will start", "the cluster kube runs its objects: 1 deployments.apps", "root:twin is restored", "<shop-default twin-default>"],
+    ),
+    works("kubectl delete workspace trial", &["deleted"]),
+];
+
+#[test]
+#[ignore = "needs kubectl and the programs of docs/tour/programs"]
+fn no_cluster_runs_the_workloads_of_a_drill() -> Result<()> {
+    let runtime = runtime()?;
+    let mut rig = runtime.block_on(Rig::start(Federation::up("eu,us", 1)?, ""))?;
+    rig.cluster.run_pods(&rig.federation)?;
+    runtime.block_on(rig.start_agent())?;
+    rig.give_ownership()?;
+
+    let shell = shell(&rig, FUNCTIONS)?;
+    shell.run_all(&WITHOUT_COMPUTE[..1])?;
+    shell.run_all(DRILL)
+}
