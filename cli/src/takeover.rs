@@ -178,3 +178,40 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
     }
     Err(failed("does not serve yet"))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::net::UnixListener;
+
+    use serde_json::json;
+
+    use super::restarted;
+    use crate::client::{Client, read};
+
+    #[test]
+    fn a_daemon_that_follows_a_rival_ends_the_wait() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("admin.sock");
+        let listener = UnixListener::bind(&socket).unwrap();
+        let lineage = |own: &str, leads: bool, begun_by: &str| {
+            let newest = json!({"lineage": own, "begun_by": begun_by});
+            json!({"lineage": own, "leads": leads, "restarting": false, "url": "", "newest": newest})
+        };
+        // A command that goes on waiting gets the second response, and succeeds.
+        let responses = [lineage("eu-b", false, "eu-2"), lineage("eu-c", true, "eu-3")];
+        std::thread::spawn(move || {
+            for response in responses {
+                let mut stream = BufReader::new(listener.accept().unwrap().0);
+                stream.read_line(&mut String::new()).unwrap();
+                writeln!(stream.get_mut(), "{response}").unwrap();
+            }
+        });
+
+        let plan = json!({"name": "eu-3", "region": "eu", "revision": 1, "loses_nothing": false, "lost_voters": [],
+            "followers": [], "unreachable": [], "outdated": []});
+        let (client, before) = (Client::new(Some(socket), directory.path().into()), lineage("eu-a", false, "eu-1"));
+        let error = restarted(&client, &read(&plan).unwrap(), &read(&before).unwrap()).unwrap_err();
+        assert!(error.to_string().starts_with("eu-2 has taken region eu over"), "{error}");
+    }
+}
