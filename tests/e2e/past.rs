@@ -151,6 +151,31 @@ async fn users_outlast_the_region_of_root_and_come_back_after_its_empty_start() 
     end(federation)
 }
 
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn the_backup_of_a_lost_root_brings_back_no_removed_user_and_no_administrator() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        r#"set -e; add bob; add adam --group system:kcp:admin; add rita; hanse ws create shop --region us
+           hanse backup region -q --region eu --to eu.backup; cp rita.yaml first.yaml
+           hanse user remove bob; kubectl patch federationuser adam --type merge -p '{"spec":{"groups":[]}}'
+           hanse user rotate rita >rita.yaml; add last; await as last us-1 root auth whoami; await has us '"name":"last","uid"'"#,
+        &[],
+    ))?;
+    lose(&mut federation, &shell, "eu-1", &works("hansed restore --empty --config $data/eu-1/hansed.toml", &[]))
+        .await?;
+
+    shell.run_all(&[
+        works("hanse user restore rita; hanse restore workspace --from eu.backup --to root", &["root is restored"]),
+        works("as adam eu-1 root auth whoami; as rita eu-1 root auth whoami", &["adam", "rita"]),
+        fails("as adam eu-1 root:shop get secrets", &["Forbidden"]),
+        fails("as bob eu-1 root get ws", &["must be logged in"]),
+        fails("as first eu-1 root get ws", &["must be logged in"]),
+    ])?;
+    end(federation)
+}
+
 const CREDENTIALS: &[Step] = &[
     fails(
         "add carol; kubectl get federationuser carol -o yaml >manifest; hanse user remove carol; kubectl apply -f manifest",

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_http::federation::{Federation, NameReservation};
+use hanse_api_revocation::lost_people::NewerPeople;
 use hanse_api_revocation::revoked_since::RevokedSince;
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
@@ -96,10 +97,12 @@ struct Contents {
     source: Source,
 }
 
-/// A backup's file, and the subjects that its bindings lose.
+/// A backup's file, and what is newer than its objects.
 struct Source {
     file: PathBuf,
     revoked: RevokedSince,
+    /// Empty unless `root` is restored as itself.
+    people: NewerPeople,
 }
 
 impl Restorer {
@@ -252,9 +255,9 @@ impl Restorer {
             let reading = tokio::task::spawn_blocking(move || objects(&path, rank, &sender));
             let mut batch = Batch::default();
             while let Some((key, bytes)) = read.recv().await {
-                let stripped = source.revoked.strip(&key, &bytes);
+                let newer = source.revoked.strip(&key, &bytes).or_else(|| source.people.replacement(&key, &bytes));
                 let (key, draft) =
-                    plan.object(&key, stripped.as_deref().unwrap_or(&bytes)).map_err(|error| error.to_string())?;
+                    plan.object(&key, newer.as_deref().unwrap_or(&bytes)).map_err(|error| error.to_string())?;
                 if batch.push(key, draft) {
                     position = self.stage(id, position, &mut batch).await?;
                 }
@@ -504,7 +507,7 @@ fn contents(path: &Path, state: &State) -> Result<Contents, String> {
             ));
         }
     }
-    let source = Source { file: path.to_owned(), revoked };
+    let source = Source { file: path.to_owned(), revoked, people: NewerPeople::default() };
     Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants, effects, source })
 }
 

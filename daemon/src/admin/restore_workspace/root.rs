@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use hanse_api_http::federation::locate::root;
+use hanse_api_revocation::lost_people::NewerPeople;
 use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch};
 use hanse_store::handover::revival::Revival;
@@ -17,7 +18,7 @@ impl Restorer {
     /// Like [`Restorer::restore`], for the path `root`.
     pub(super) async fn restore_root(
         &self,
-        Contents { head, digest, clusters, grants, source, .. }: Contents,
+        Contents { head, digest, clusters, grants, mut source, .. }: Contents,
         options: &RestoreOptions,
     ) -> Result<Value, String> {
         let id = root();
@@ -39,6 +40,7 @@ impl Restorer {
             return Ok(response(true, view.revision().0, &[]));
         }
         let epoch = lost_root(&view)?;
+        source.people = NewerPeople::of(&view);
 
         let (name, url) = (ROOT.to_owned(), self.url.clone());
         let target = Target { id: id.clone(), parent: id.clone(), parent_path: String::new(), name, url };

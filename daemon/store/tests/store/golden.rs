@@ -173,7 +173,7 @@ fn the_second_version_of_an_outcome_stays() {
 fn other_bytes_are_refused() {
     let good = everything().encode();
     assert_eq!(Txn::decode(b""), Err(DecodeError::Junk));
-    for version in [1, 9] {
+    for version in [1, 10] {
         assert_eq!(Txn::decode(&[&[version], &good[1..]].concat()), Err(DecodeError::Version(version)));
     }
     assert_eq!(Txn::decode(&[&good[..], b"x"].concat()), Err(DecodeError::Junk));

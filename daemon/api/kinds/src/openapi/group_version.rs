@@ -165,7 +165,7 @@ fn served(kind: &Kind) -> String {
 const FORM: u32 = 2;
 /// The SHA-256 of all built-in documents, so that the index need not build them. A test prints the new value when one
 /// changes.
-const BUILT_IN_DIGEST: &str = "F051B8A482E72E5780F88C1A17E5179139D514EA8C6AD0B596DB653BC1E27434";
+const BUILT_IN_DIGEST: &str = "9BA9AB92F05D9DD9AF03433E7171D0D1319DB0367192EFAD84DE94BFA4F7001A";
 
 #[cfg(test)]
 mod tests {
