@@ -7,7 +7,7 @@ use hanse_agent::run::CLUSTER_ADMIN_ADVICE;
 use serde_json::{Value, json};
 
 use crate::client::ClientError;
-use crate::kube::{Kube, escaped, unless};
+use crate::kube::{Kube, escaped, naming_role, unless};
 use crate::output::one_line;
 use crate::workspace_path::{mounted, resolve};
 
@@ -63,7 +63,8 @@ impl Grant {
         // A dry run of the second binding comes first, so that a user who may create only the first does not leave it
         // behind.
         let [_, access] = &bindings;
-        unless("AlreadyExists", self.kube.post(&format!("{}?dryRun=All", access.collection), &access.object))?;
+        unless("AlreadyExists", self.kube.post(&format!("{}?dryRun=All", access.collection), &access.object))
+            .map_err(|error| naming_role(error, mount.as_ref().unwrap_or(&path)))?;
         for binding in &bindings {
             if unless("AlreadyExists", self.kube.post(&binding.collection, &binding.object))?.is_none() {
                 let stored = self.kube.get(&binding.path())?;

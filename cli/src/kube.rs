@@ -279,6 +279,16 @@ pub(crate) fn unless<T>(wanted: &str, answer: Result<T, ClientError>) -> Result<
     }
 }
 
+/// Adds to a refusal by RBAC which role may do it.
+pub(crate) fn naming_role(error: ClientError, path: &str) -> ClientError {
+    match error {
+        ClientError::Status { reason, message } if reason == "Forbidden" && message.ends_with("access denied") => {
+            ClientError::Status { reason, message: format!("{message}: a cluster-admin of {path} may do this") }
+        }
+        error => error,
+    }
+}
+
 /// Percent-encodes a string as one path segment or one query value.
 pub(crate) fn escaped(text: &str) -> String {
     let escape = |byte: u8| {

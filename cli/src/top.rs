@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::Value;
 
 use crate::client::ClientError;
-use crate::kube::Kube;
+use crate::kube::{Kube, naming_role};
 use crate::output::Form;
 use crate::table;
 use crate::workspace_path::resolve;
@@ -33,7 +33,8 @@ impl Top {
     pub(crate) fn run(&self, form: Form) -> Result<String, ClientError> {
         let Self { path, by, subtrees, limit, kube } = self;
         let path = resolve(kube, path)?;
-        let answer = kube.get(&format!("/clusters/{path}/top?by={by}&subtrees={subtrees}&limit={limit}"))?;
+        let answer = kube.get(&format!("/clusters/{path}/top?by={by}&subtrees={subtrees}&limit={limit}"));
+        let answer = answer.map_err(|error| naming_role(error, &path))?;
         Ok(if form.is_data() { format!("{answer:#}\n") } else { shown(&answer, form) })
     }
 }
