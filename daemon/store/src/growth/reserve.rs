@@ -26,6 +26,9 @@ const QUARTERED_LEVELS: usize = 2;
 const SHARE_DIVISOR_MAX: i64 = 64;
 /// What a tenant's exempt edits may take beyond its share during one shortage, apart from the growth of their JSON.
 const OVERDRAFT_BYTES_MAX: i64 = 1 << 20;
+/// In a critical shortage, every tenant may still update objects of this size, such as leases.
+const REWRITE_BYTES_MAX: usize = 4 << 10;
+const RBAC_SUFFIX: &str = ".rbac.authorization.k8s.io";
 
 /// Whose memory is short.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,7 +106,7 @@ impl MemoryReserve {
     }
 
     /// Sets whether the daemon uses much more than the shares allow, as after restarts, or with a fragmented heap. A
-    /// tenant whose whole size exceeds a quarter of the reserve may then not grow at all.
+    /// tenant whose whole size exceeds a quarter of the reserve may then neither grow nor rewrite large objects.
     #[must_use]
     pub fn critical(self, is_critical: bool) -> Self {
         Self { is_critical, ..self }
@@ -131,12 +134,11 @@ impl MemoryReserve {
                 }
                 continue;
             };
-            let bytes = self.bytes_of(&charge);
-            if bytes <= 0 {
+            let (bytes, accounts) = (self.bytes_of(&charge).max(0), accounts(state, &charge.workspace));
+            if bytes == 0 && !(self.is_oversized(state, &accounts[0]) && self.is_rewrite(state, operation)) {
                 continue;
             }
 
-            let accounts = accounts(state, &charge.workspace);
             let mut ledger = lock(&self.ledger);
             let fits = self.expect_share(state, &ledger, &accounts, bytes + self.staged_bytes(state, operation));
             if fits.is_err() && !is_exempt(state, operation, &mut ledger, &accounts[0], bytes) {
@@ -177,6 +179,15 @@ impl MemoryReserve {
         self.is_critical
             && !is_container(tenant.as_str())
             && estimated(state.tally().subtree(tenant)).cast_signed() > self.bytes / 4
+    }
+
+    /// Whether an update takes much memory while the old version is still alive. A list that its client does not read, or a
+    /// snapshot, can keep all old versions alive. An update that may be a revocation does not count.
+    fn is_rewrite(&self, state: &State, operation: &Operation) -> bool {
+        let Operation::Put(key, draft) = operation else { return false };
+        let (before, after) = (state.get(key).map_or(0, |stored| stored.size()), draft.bytes.len());
+        let is_small = after <= REWRITE_BYTES_MAX && self.bytes > 0;
+        !is_small && after > before / 2 && !key.resource().ends_with(RBAC_SUFFIX)
     }
 
     fn bytes_of(&self, charge: &Charge) -> i64 {

@@ -137,6 +137,9 @@ fn in_a_critical_shortage_only_small_tenants_grow() {
     let reserve = MemoryReserve::new(Holder::Local, RESERVE).critical(true);
     write(&mut machine, &reserve, Operation::Delete(configmap("b", "c0"))).unwrap();
     assert_eq!(write(&mut machine, &reserve, large(0, 0)).unwrap_err().path.as_deref(), Some("root:b"));
+    write(&mut machine, &reserve, large(1, 100)).unwrap_err();
+    write(&mut machine, &reserve, put(&configmap("b", "c1"), "small")).unwrap();
+    write(&mut machine, &reserve, put(&configmap("b", "c1"), "equal")).unwrap();
     write(&mut machine, &reserve, put(&configmap("a", "small"), "x")).unwrap();
 }
 
