@@ -211,12 +211,6 @@ pub(crate) struct DaemonStatus {
     /// `ample`, `low` or `exhausted`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) memory_level: Option<String>,
-    /// The memory that a workspace may bring to it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) memory_room_bytes: Option<u64>,
-    /// The free bytes of its disk above the reserve.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) disk_room_bytes: Option<u64>,
     /// Whether it encrypts its log and snapshots; `None` from version 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) encrypts: Option<bool>,
@@ -482,6 +476,8 @@ pub(crate) enum Question {
     },
     /// Requests the newest format that the receiver reads.
     Format {},
+    /// Requests the receiver's [`Room`](crate::peers::rooms::Room).
+    Room {},
     /// Requests the history marks of the receiver's copy of a group's documents.
     History {
         /// The sender's group.

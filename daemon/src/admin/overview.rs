@@ -48,6 +48,7 @@ use crate::peers::forwarding::Forwarding;
 use crate::peers::peer_access::PeerAccess;
 use crate::peers::peer_server::{OpenStreams, StatusHandler};
 use crate::peers::region_removal;
+use crate::peers::rooms::Room;
 use crate::peers::tree_exchange::Contacts;
 use crate::peers::tree_history::{HistoryCheck, Marks};
 use crate::process::disk_space::{Space, SpaceLevel};
@@ -226,8 +227,6 @@ impl Overview {
             certificates: self.certificates().await,
             comparison: self.agreement.last(),
             credential_errors: self.credentials.load().to_vec(),
-            memory_room_bytes: memory.limit.map(|_| memory.room),
-            disk_room_bytes: space.map(|(free, _)| free.saturating_sub(self.config.disk_reserve_bytes)),
             encrypts: Some(self.config.encryption_keys.is_some()),
             ..self.of_api()
         }
@@ -338,6 +337,7 @@ impl Overview {
                 Ok(json!(Founding { known: self.knows_group(&group) }))
             }
             (Ok(Question::History { group }), _) => Ok(json!(Marks { marks: self.home.read_local().marks(&group) })),
+            (Ok(Question::Room {}), _) => Ok(json!(Room::own(&self.config, self.home.memory(), &self.space))),
             (Ok(Question::Providers { cluster }), _) => {
                 providers(&self.config, &self.home.read_local(), &cluster).map(|providers| json!(providers))
             }

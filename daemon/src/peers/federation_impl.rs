@@ -16,7 +16,7 @@ use crate::config::{group_of, region_of};
 use crate::peers::forwarding::Forwarding;
 use crate::peers::name_messages::ReserveRequest;
 use crate::peers::name_reservation::reserve;
-use crate::peers::rooms::Rooms;
+use crate::peers::rooms;
 
 /// Implements `api::Federation` on this daemon's replica and links.
 pub(crate) struct FederationImpl {
@@ -24,13 +24,12 @@ pub(crate) struct FederationImpl {
     home: Arc<dyn Home>,
     forwarding: Forwarding,
     clock: Arc<dyn Clock>,
-    rooms: Rooms,
 }
 
 impl FederationImpl {
     /// Creates the view. Its regions come from the directory.
     pub(crate) fn new(region: RegionName, home: Arc<dyn Home>, forwarding: Forwarding, clock: Arc<dyn Clock>) -> Self {
-        Self { region, home, forwarding, clock, rooms: Rooms::default() }
+        Self { region, home, forwarding, clock }
     }
 
     fn unknown_group(&self, group: &GroupId) -> Option<ForwardError> {
@@ -92,7 +91,7 @@ impl Federation for FederationImpl {
     }
 
     fn rooms(&self, group: &GroupId) -> BoxFuture<'_, Vec<DaemonRoom>> {
-        Box::pin(self.rooms.of(&self.forwarding, region_of(group)))
+        Box::pin(rooms::of_region(&self.forwarding, region_of(group)))
     }
 
     fn reserve_name(

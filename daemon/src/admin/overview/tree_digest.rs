@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hanse_api_http::federation::locate::root;
 use hanse_store::state::State;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -12,8 +13,9 @@ use tokio::time::timeout;
 use crate::replica::workspace_tree::{digest, heads};
 use crate::status::Head;
 
-/// A status always has the digest of a tree with at most this many workspaces.
+/// A status always has the digest of a tree with at most this many workspaces, whose objects have at most so many bytes.
 const SMALL_MAX: u64 = 5_000;
+const SMALL_BYTES_MAX: u64 = 8 << 20;
 /// The wait for the digest of a larger one.
 const WAIT_MAX: Duration = Duration::from_millis(200);
 
@@ -44,10 +46,8 @@ impl Digests {
         let count = spawn_blocking(move || counted.tree().iter().filter(|(_, node)| !node.row.deleted).count() as u64);
         let pending = TreeDigest { heads, workspaces: count.await.unwrap_or_default(), digest: String::new() };
         let computing = self.compute(Arc::clone(view), pending.heads.clone());
-        let computed = match pending.workspaces {
-            ..=SMALL_MAX => computing.await,
-            _ => timeout(WAIT_MAX, computing).await.ok().flatten(),
-        };
+        let is_small = pending.workspaces <= SMALL_MAX && view.tally().subtree(&root()).derived <= SMALL_BYTES_MAX;
+        let computed = if is_small { computing.await } else { timeout(WAIT_MAX, computing).await.ok().flatten() };
         computed.unwrap_or(pending)
     }
 
