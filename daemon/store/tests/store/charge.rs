@@ -122,7 +122,7 @@ fn another_region_is_spared_publications_and_rows_that_end_their_sharing() {
 fn large_rows_are_promised_the_memory_of_their_log() {
     let mut machine = filled(|number| create(&format!("w{number}"), "b", &format!("w{number}")));
     assert_eq!(machine.state().promised_memory(), 0);
-    let row = |number: usize, version| update(&format!("w{number}"), version, &noise(version as usize, 250_000), false);
+    let row = |number: usize, version| update(&format!("w{number}"), version, &noise(number, 250_000), false);
     done(&mut machine, txn((0..OBJECTS).map(|number| row(number, 1)).collect()));
     let promised = machine.state().promised_memory();
     assert!(promised > 3_000_000, "{promised}");
