@@ -6,41 +6,73 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use hanse_schema::value::items;
 use hanse_usage::{INSTALLED, STATE_DIRECTORY};
 
 use crate::kubeconfig::{Context, Kubeconfig, decoded};
 
 /// The files of a daemon, or of `pki`, that can hold the authority of the API.
 const AUTHORITIES: [&str; 2] = ["api-ca.crt", "root.crt"];
+/// The mark of a drill's kubeconfig. A drill has the authority of the living federation, and counts as another one.
+const DRILL: &str = "hanse.dev/drill";
 const CONFIGURATION: &str = "hansed.toml";
 
 /// The refusal for a command that needs the admin socket, if `KUBECONFIG` is set and names another federation.
 pub(crate) fn conflict(data_dir: &Path) -> Option<String> {
     let variable = std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty())?;
-    let context = Kubeconfig::load(None).and_then(|kubeconfig| kubeconfig.context(None)).ok()?;
+    let directory = data_dir.display();
+    let Some(context) = current() else {
+        // The shell does this for `hanse user rotate NAME >$KUBECONFIG`.
+        let is_emptied = |path: &PathBuf| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() == 0);
+        let path = std::env::split_paths(&variable).find(is_emptied)?;
+        let advice = format!("for the federation in {directory}, give --data-dir {directory}");
+        return Some(format!("KUBECONFIG names the empty file {}: {advice}", path.display()));
+    };
     if !context.is_of_federation() || belongs(&context, data_dir) {
         return None;
     }
 
-    let (variable, server, directory) = (variable.display(), context.server().0, data_dir.display());
+    let (variable, server) = (variable.display(), context.server().0);
     Some(format!(
         "KUBECONFIG ({variable}) names the federation at {server}, and {directory} holds another one; this command needs an \
          admin socket: for the one in {directory}, give --data-dir {directory}; for the other, type it on a daemon's machine"
     ))
 }
 
+/// The refusal for a command that follows the kubeconfig, if `--data-dir` names another federation.
+pub(crate) fn ignored(data_dir: &Path) -> Option<String> {
+    let context = current().filter(|context| context.cluster["certificate-authority-data"].is_string())?;
+    let is_known = texts(&directories(data_dir), &AUTHORITIES).next().is_some();
+    (is_known && !belongs(&context, data_dir)).then(|| {
+        let (server, directory) = (context.server().0, data_dir.display());
+        format!(
+            "this command follows the kubeconfig, which names the federation at {server}, and {directory} holds another \
+             one: leave out --data-dir, or give that one's --kubeconfig"
+        )
+    })
+}
+
+fn current() -> Option<Context> {
+    Kubeconfig::load(None).and_then(|kubeconfig| kubeconfig.context(None)).ok()
+}
+
+/// The directories that can hold the files of a data directory's daemons.
+fn directories(data_dir: &Path) -> Vec<PathBuf> {
+    if data_dir == Path::new(STATE_DIRECTORY) {
+        return Vec::from_iter(Path::new(INSTALLED).parent().map(Path::to_owned));
+    }
+    let below = fs::read_dir(data_dir).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
+    below.chain([data_dir.to_owned()]).collect()
+}
+
 /// Whether a context leads to the federation of a data directory.
 fn belongs(context: &Context, data_dir: &Path) -> bool {
-    let is_installed = data_dir == Path::new(STATE_DIRECTORY);
-    let directories = if is_installed {
-        Vec::from_iter(Path::new(INSTALLED).parent().map(Path::to_owned))
-    } else {
-        let below = fs::read_dir(data_dir).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
-        below.chain([data_dir.to_owned()]).collect()
-    };
-
+    let (is_installed, directories) = (data_dir == Path::new(STATE_DIRECTORY), directories(data_dir));
     let server = format!("\"{}\"", context.server().0);
     let is_listed = || texts(&directories, &[CONFIGURATION]).any(|configuration| configuration.contains(&server));
+    if items(&context.cluster["extensions"]).iter().any(|extension| extension["name"] == DRILL) {
+        return is_listed();
+    }
     let Ok(Some(bundle)) = decoded(&context.cluster, "certificate-authority-data") else { return is_listed() };
 
     let trusted = certificates(&String::from_utf8_lossy(&bundle));
@@ -100,5 +132,9 @@ mod tests {
         ] {
             assert_eq!(belongs(&context(server, authority), directory.path()), expected, "{server}");
         }
+
+        let mut drill = context("https://127.0.0.1:7443", Some(pem("AAAABBBB")));
+        drill.cluster["extensions"] = json!([{"name": super::DRILL, "extension": {}}]);
+        assert!(!belongs(&drill, directory.path()));
     }
 }

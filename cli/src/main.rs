@@ -98,6 +98,9 @@ struct Arguments {
     /// Set if no admin socket may be used, because `KUBECONFIG` names another federation than the default directory.
     #[arg(skip)]
     conflict: Option<String>,
+    /// Whether the command line has `--data-dir` or `--socket`, and no flag for a kubeconfig.
+    #[arg(skip)]
+    is_socket_typed: bool,
 }
 
 impl Arguments {
@@ -121,10 +124,28 @@ impl Arguments {
         if is_found && !is_given {
             arguments.conflict = local_federation::conflict(&arguments.data_dir);
         }
+        arguments.is_socket_typed = (is_typed("data_dir") || is_typed("socket")) && !names_kubeconfig(&matches);
         let is_local = is_given || (is_found && arguments.conflict.is_none());
         arguments.remote = remote::Remote::chosen(&matches, is_local).map_err(|error| error.format(&mut command))?;
         Ok(arguments)
     }
+
+    /// Refuses a command that would change the kubeconfig's federation, although `--data-dir` names another one.
+    fn check_data_dir(&self) -> Result<(), ClientError> {
+        let follows_kubeconfig = match &self.command {
+            Command::Revoke(revoke) => !revoke.all,
+            command => matches!(command, Command::Ws(_) | Command::Grant(_) | Command::Api(_)),
+        };
+        let is_ignored = follows_kubeconfig && self.is_socket_typed && self.socket.is_none();
+        let refusal = is_ignored.then(|| local_federation::ignored(&self.data_dir)).flatten();
+        refusal.map_or(Ok(()), |why| Err(ClientError::Refused(why)))
+    }
+}
+
+/// Whether a subcommand of any depth has `--kubeconfig` or `--context`.
+fn names_kubeconfig(matches: &clap::ArgMatches) -> bool {
+    let mut levels = std::iter::successors(Some(matches), |level| Some(level.subcommand()?.1));
+    levels.any(|level| level.ids().any(|id| id == "kubeconfig" || id == "context"))
 }
 
 #[derive(Debug, Subcommand)]
@@ -322,6 +343,7 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments) -> Result<End, ClientError> {
     let client = Client::new(arguments.socket.clone(), arguments.data_dir.clone()).or_remote(arguments.remote.clone());
     let client = client.unless(arguments.conflict.clone());
+    arguments.check_data_dir()?;
     let form = arguments.output;
     let (as_json, show) = (form.is_data(), |text: &str| output::show(&form.rewritten(text)));
     match &arguments.command {
@@ -354,7 +376,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
         Command::Kubeconfig(command) => show(&command.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
-        Command::Revoke(revoke) => show(&revoke.run(&client, as_json)?)?,
+        Command::Revoke(revoke) => show(&revoke.run(&client, arguments.is_socket_typed, as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,
         Command::Top(top) => show(&top.run(form)?)?,
         Command::Console(console) => console.run()?,

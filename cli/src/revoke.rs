@@ -27,14 +27,14 @@ pub(crate) struct Revoke {
     namespace: Option<String>,
     /// End every grant of a user or a group in every workspace, a creator's too, and close the user's home. For administrators
     #[arg(long, conflicts_with_all = ["role", "workspace", "namespace"])]
-    all: bool,
+    pub(crate) all: bool,
     #[command(flatten)]
     kube: Kube,
 }
 
 impl Revoke {
-    /// `local` is asked for `--all` if there is no kubeconfig.
-    pub(crate) fn run(&self, local: &Client, as_json: bool) -> Result<String, ClientError> {
+    /// `local` is asked for `--all` if its socket was typed, or if there is no kubeconfig.
+    pub(crate) fn run(&self, local: &Client, is_socket_typed: bool, as_json: bool) -> Result<String, ClientError> {
         let Self { subject, role, workspace, namespace, kube, .. } = self;
         if let Some(role) = role {
             return Grant::new(kube, subject.clone(), role.clone(), workspace.clone())
@@ -48,8 +48,8 @@ impl Revoke {
 
         let client = match kube.context() {
             Err(error) if kube.is_chosen() => return Err(error),
-            Err(_) => local.clone(),
-            Ok(_) => local.clone().or_remote(Some(Remote::new(kube.clone()))),
+            Ok(_) if !is_socket_typed => local.clone().or_remote(Some(Remote::new(kube.clone()))),
+            Ok(_) | Err(_) => local.clone(),
         };
         let response = known(client.ask(&json!({"request": "revoke-all", "subject": subject})))?;
         let ended: Holdings = client::read(&response)?;
@@ -78,7 +78,8 @@ fn describe(subject: &str, ended: &Holdings) -> String {
     let grants = ended.holdings.iter().filter(|holding| holding.kind == "grant").count();
 
     let mut lines = vec![match grants {
-        0 => format!("no binding names {subject}"),
+        0 if subject.starts_with("group:") => format!("no binding names {subject}"),
+        0 => format!("no binding names the user {subject}; for a group, write group:{subject}"),
         1 => format!("ended 1 grant of {subject}"),
         _ => format!("ended {grants} grants of {subject}"),
     }];

@@ -80,14 +80,16 @@ async fn a_takeover_by_a_standby_that_lags_undoes_no_revocation() -> Result<()> 
     shell.run(&works(
         "set -e; add dave; add nina; add adam --group system:kcp:admin; hanse ws create shop --region eu
          hanse grant dave edit root:shop; hanse grant nina view root:shop; hanse grant nina edit root:shop -n default
-         await as nina eu-2 root:shop get secrets",
+         at eu-1 root:shop create namespace team; add tom; hanse grant tom edit root:shop -n team
+         await as nina eu-2 root:shop get secrets; await as tom eu-2 root:shop get secrets -n team",
         &[],
     ))?;
     federation.terminate("eu-2")?;
-    // Publications arrive in order, and the last entry of the journal is the last of them.
+    // Publications arrive in order. The journal is written up to 50 ms after a revocation.
     shell.run(&works(
         r#"set -e; hanse revoke dave edit root:shop; kubectl patch federationuser adam --type merge -p '{"spec":{"groups":[]}}'
-           hanse revoke nina edit root:shop -n default; await has us '"version":"deleted"'"#,
+           at eu-1 root:shop delete namespace team; hanse revoke nina edit root:shop -n default
+           sleep 1; add last; await has us '"name":"last","uid"'"#,
         &[],
     ))?;
     federation.kill("eu-1")?;
@@ -102,6 +104,7 @@ async fn a_takeover_by_a_standby_that_lags_undoes_no_revocation() -> Result<()> 
         fails("as dave us-1 root:shop get secrets", &["Forbidden"]),
         fails("as adam eu-2 root:shop get secrets", &["Forbidden"]),
         fails("as nina eu-2 root:shop get secrets", &["Forbidden"]),
+        fails("as tom eu-2 root:shop get secrets -n team", &["Forbidden"]),
         works("as nina eu-2 root:shop get configmaps", &["kube-root-ca.crt"]),
     ])?;
     end(federation)
@@ -113,7 +116,7 @@ async fn users_outlast_the_region_of_root_and_come_back_after_its_empty_start() 
     let mut federation = Federation::up("eu,us", 1)?;
     let shell = shell(&federation)?;
     shell.run(&works(
-        r#"set -e; add alice; add bob; hanse ws create shop --region us; hanse grant alice edit root:shop; hanse user remove bob
+        r#"set -e; add carl; add alice; add bob; hanse ws create shop --region us; hanse grant alice edit root:shop; hanse user remove bob
            printf '[workspaces]\ncopy_age_s_max = 4\n' >>$data/us-1/hansed.toml; await has us '"name":"alice","uid"'"#,
         &[],
     ))?;
@@ -141,10 +144,18 @@ async fn users_outlast_the_region_of_root_and_come_back_after_its_empty_start() 
     shell.run_all(&[
         works(
             "hanse status; true",
-            &["has lost users or issuers that other regions had: alice\n", "hanse user restore"],
+            &["has lost users or issuers that other regions had: alice, carl\n", "hanse user restore"],
         ),
         fails("as alice eu-1 root:shop get configmaps", &["must be logged in"]),
+        // A pipeline applies its manifests before the administrator acts.
+        works(
+            r#"set -e; hanse user remove carl
+               at eu-1 root create -f - <<<'{"apiVersion":"authentication.hanse.dev/v1alpha1","kind":"FederationUser","metadata":{"name":"alice"},"spec":{}}'
+               hanse user list"#,
+            &["removed the user carl", "created", "no token"],
+        ),
         works("hanse user restore", &["user   alice", "count again"]),
+        fails("as carl eu-1 root get ws", &["must be logged in"]),
         works("as alice us-1 root:shop get configmaps", &["kube-root-ca.crt"]),
         fails("as bob us-1 root get ws", &["must be logged in"]),
     ])?;
@@ -217,7 +228,7 @@ const CREDENTIALS: &[Step] = &[
     works("hanse ws '~' --kubeconfig alice.yaml; kubectl --kubeconfig alice.yaml get secrets", &["No resources found"]),
     works(
         "hanse backup region -q --region us --to us.backup; cp $KUBECONFIG old.yaml; hanse user rotate kcp-admin >admin.yaml",
-        &["the old token of kcp-admin has ended"],
+        &["kcp-admin has a new token"],
     ),
 ];
 

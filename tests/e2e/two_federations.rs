@@ -13,6 +13,8 @@ fn a_kubeconfig_of_another_federation_wins_and_a_command_for_the_socket_names_bo
     let checkout = tempfile::tempdir()?;
     symlink(trial.path(), checkout.path().join("hanse-data"))?;
     let (of_trial, of_installed) = (kubeconfig(&trial), kubeconfig(&installed));
+    let emptied = checkout.path().join("emptied");
+    std::fs::write(&emptied, "")?;
     let hanse = |kubeconfig, line: &str| -> Result<(bool, String)> {
         let mut command = Command::new(binary("hanse")?);
         command.current_dir(checkout.path()).env("KUBECONFIG", kubeconfig).args(line.split(' '));
@@ -29,6 +31,12 @@ fn a_kubeconfig_of_another_federation_wins_and_a_command_for_the_socket_names_bo
         (&of_installed, "region", false, "hanse-data holds another one"),
         (&of_installed, "region --data-dir hanse-data", true, "trial-1"),
         (&of_installed, "region drain trial --undo --data-dir hanse-data", false, "the admin socket to federation"),
+        (&of_installed, "grant gus view", true, "gus has the role"),
+        (&of_installed, "revoke gus --all --data-dir hanse-data", true, "no binding names"),
+        (&of_installed, "revoke gus --all", true, "ended 2 grants"),
+        (&of_installed, "ws create shop --data-dir hanse-data", false, "hanse-data holds another one"),
+        (&emptied, "user rotate kcp-admin", false, "names the empty file"),
+        (&of_trial, "ws create shop --data-dir hanse-data", true, "Ready"),
         (&of_trial, "region", true, "trial-1"),
     ] {
         let (is_ok, printed) = hanse(kubeconfig, line)?;

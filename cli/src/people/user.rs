@@ -168,7 +168,7 @@ fn rotate(client: &Client, name: &str, life: Option<Duration>) -> Result<Value, 
     protect_output();
 
     let until = lasts_until(name, &response["rotated"]["expires"]);
-    say(&format!("the old token of {name} has ended; the new one lasts until {until}"));
+    say(&format!("{name} has a new token, which lasts until {until}; no earlier one counts"));
     if response["rotated"]["file_tokens"] != 0 {
         say(&format!(
             "the lines of {name} in the token files are void: replace each kubeconfig that has the old token"
@@ -191,7 +191,7 @@ fn left_behind(name: &str, response: &Value) -> Result<Vec<String>, ClientError>
         Vec::from_iter(holdings.certified().map(|paths| format!("the certificates signed by {paths} have ended")));
     if stays.iter().any(Option::is_some) {
         lines.extend(stays.into_iter().flatten());
-        lines.push(format!("that would count for a new user of this name: `hanse revoke {name} --all` ends it"));
+        lines.push(format!("a later user of this name would inherit that: `hanse revoke {name} --all` ends it"));
     }
     lines.extend(holdings.unasked());
     Ok(lines)
@@ -229,6 +229,7 @@ fn table(response: &Value) -> String {
     let row = |user: &Value| {
         let (spec, groups) = (&user["spec"], texts(&user["spec"]["groups"]).join(","));
         let expires = match unix_ms(&spec["expires"]) {
+            _ if user["tokenless"] == true => "no token".to_owned(),
             None => "never".to_owned(),
             Some(end_ms) if end_ms <= now_ms => "expired".to_owned(),
             Some(end_ms) => moment(end_ms),

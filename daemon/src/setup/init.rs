@@ -123,6 +123,7 @@ fn found(machine: &Machine, region: &RegionName, url: &str) -> Result<Config> {
         authority_pem: root.certificate_pem(),
         token: &Tokens::load_or_make(&keys.join("tokens.csv"))?.kcp_admin,
         shard_admin: None,
+        is_drill: false,
     };
     let path = admin.join("kubeconfig");
     if !read_file(&path).is_ok_and(|text| kubeconfig.is_served_by(&text)) {

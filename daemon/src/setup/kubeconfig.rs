@@ -19,6 +19,8 @@ pub(crate) struct Kubeconfig<'a> {
     pub(crate) token: &'a str,
     /// Client certificate of [`SHARD_ADMIN_USER`]. Without it the file lacks kcp's contexts.
     pub(crate) shard_admin: Option<&'a Identity>,
+    /// Whether it leads to a drill. That has the living federation's authority, so `hanse` needs a mark.
+    pub(crate) is_drill: bool,
 }
 
 impl Kubeconfig<'_> {
@@ -54,7 +56,8 @@ impl Kubeconfig<'_> {
             ));
             // Each region has a `system:admin` of its own.
             if name != "system:admin" && self.daemons.iter().all(|(daemon, _)| daemon != name) {
-                line(format_args!("    extensions: [{}]\n", self.extension()));
+                let drill = if self.is_drill { ", {name: hanse.dev/drill, extension: {}}" } else { "" };
+                line(format_args!("    extensions: [{}{drill}]\n", self.extension()));
             }
         }
         line(format_args!("contexts:\n"));
@@ -109,6 +112,7 @@ mod tests {
             authority_pem: "A",
             token: "t0",
             shard_admin: Some(&shard_admin),
+            is_drill: false,
         };
         let text = kubeconfig.render();
         assert_eq!(text, EXPECTED);

@@ -374,6 +374,7 @@ fn make_kubeconfig(directory: &Path, record: &Record, daemons: &[Config], pki: &
         authority_pem: &pki.api_ca,
         token: &pki.tokens.kcp_admin,
         shard_admin: Some(&shard_admin),
+        is_drill: false,
     };
     let path = directory.join(KUBECONFIG);
     if !fs::read_to_string(&path).is_ok_and(|text| kubeconfig.is_served_by(&text)) {

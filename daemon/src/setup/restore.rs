@@ -160,7 +160,15 @@ async fn on_new_machine(args: &RestoreArgs, like: Option<&Config>) -> Result<()>
         machine.prepare()?;
     }
     let (federation, region) = (lost.federation.as_str(), &lost.region);
-    let keys = RestoreKeys { root: &root, root_dir: &args.root_dir, keys: machine.keys(), federation, region, url };
+    let keys = RestoreKeys {
+        root: &root,
+        root_dir: &args.root_dir,
+        keys: machine.keys(),
+        federation,
+        region,
+        url,
+        is_drill: args.drill,
+    };
     let (authority, changes) = keys.provide(lost.region == lost.founder)?;
     let config = match begun {
         Some(config) => config,

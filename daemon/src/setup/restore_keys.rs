@@ -33,6 +33,7 @@ pub(super) struct RestoreKeys<'a> {
     pub(super) region: &'a RegionName,
     /// The region's new URL.
     pub(super) url: &'a str,
+    pub(super) is_drill: bool,
 }
 
 /// The directory for the kubeconfig, and for the originals of new keys.
@@ -59,6 +60,7 @@ impl RestoreKeys<'_> {
             daemons: &[],
             token: &token,
             shard_admin: Some(&shard_admin),
+            is_drill: self.is_drill,
         };
         self.signing_key(&mut changes)?;
         let path = made.join("kubeconfig");
@@ -68,6 +70,8 @@ impl RestoreKeys<'_> {
             "OIDC, audit, disk encryption and other settings are in no backup: add them to the configuration"
                 .to_owned(),
             format!("this works after the start: kubectl --kubeconfig {} get workspaces", quoted(&path)),
+            "if `hanse user rotate` has ended that token, give the new one with --token, or use the admin socket"
+                .to_owned(),
         ]);
         Ok((authority, changes))
     }
@@ -190,7 +194,15 @@ mod tests {
     /// The reported changes.
     fn provide(root_dir: &Path, keys: &Path, is_founder: bool) -> String {
         let (root, region) = (&Root::load_or_make(root_dir).unwrap(), &RegionName::new("eu").unwrap());
-        let keys = RestoreKeys { root, root_dir, keys, federation: "fed", region, url: "https://127.0.0.1:6443" };
+        let keys = RestoreKeys {
+            root,
+            root_dir,
+            keys,
+            federation: "fed",
+            region,
+            url: "https://127.0.0.1:6443",
+            is_drill: false,
+        };
         keys.provide(is_founder).unwrap().1.join("\n")
     }
 

@@ -227,7 +227,7 @@ impl Authenticator {
     fn file_user(&self, token: &str) -> Result<Option<Arc<User>>, TokenError> {
         let Some((hash, user)) = self.tokens.load().user(token) else { return Ok(None) };
         if self.directory.as_ref().is_some_and(|directory| directory.has_ended(&hash)) {
-            return Err(TokenError::Ended("the token was ended: ask an administrator for the new one".to_owned()));
+            return Err(TokenError::Ended("the token was ended".to_owned()));
         }
         Ok(Some(user))
     }

@@ -247,14 +247,10 @@ fn may_matter(event: &Event) -> bool {
     }
 }
 
-/// Whether the object's workspace or namespace is being deleted or has moved. That is no revocation.
+/// Whether the object's workspace is being deleted or has moved. That is no revocation.
 fn is_swept(state: &State, key: &Key) -> bool {
     let cluster = key.cluster();
-    let is_served = state.cluster(&cluster).is_some_and(|cluster| !cluster.deleting) || is_shared(&cluster);
-    let has_namespace = key.namespace().is_empty()
-        || Key::new("namespaces", &cluster, "", key.namespace())
-            .is_ok_and(|namespace| state.get(&namespace).is_some_and(|namespace| !namespace.deleting()));
-    !is_served || !has_namespace
+    state.cluster(&cluster).is_none_or(|cluster| cluster.deleting) && !is_shared(&cluster)
 }
 
 fn is_shared(cluster: &ClusterId) -> bool {

@@ -65,10 +65,25 @@ impl Noted {
         Key::new(&self.resource, &root(), "", metadata::name(&self.object)).ok()
     }
 
-    /// Whether it can come back: nobody has removed it, or has taken its name.
-    fn is_missing(&self, state: &State) -> bool {
-        let holder = self.key().and_then(|key| stored_object::parsed(&state.get(&key)?.bytes()).ok());
-        !removal::has_ended(state, &self.object) && holder.is_none_or(|holder| removal::has_ended(state, &holder))
+    /// The object that has its name now.
+    fn holder(&self, state: &State) -> Option<Value> {
+        let holder = stored_object::parsed(&state.get(&self.key()?)?.bytes()).ok()?;
+        (!removal::has_ended(state, &holder)).then_some(holder)
+    }
+
+    /// What can come back: `None` if somebody has removed it, or has taken its name. A user without a token, as a
+    /// manifest creates one, takes no name, and only narrows it.
+    fn if_missing(mut self, state: &State) -> Option<Self> {
+        (!removal::has_ended(state, &self.object)).then_some(())?;
+        let Some(mut holder) = self.holder(state) else { return Some(self) };
+        (has_token(&self.object) && !has_token(&holder) && self.resource != ISSUERS).then_some(())?;
+
+        holder["metadata"]["uid"] = metadata::uid(&self.object).into();
+        let narrowing = narrow(&self.key()?, Some(&self.object), Some(&holder));
+        if let Some(Change::Replace(narrowed)) = narrowing.map(|found| found.change) {
+            self.object = narrowed;
+        }
+        Some(self)
     }
 
     fn shown(&self) -> LostPerson {
@@ -135,9 +150,20 @@ pub(crate) fn note(
 
 fn missing(state: &State) -> Vec<(Key, Noted)> {
     let scope = scope();
-    let all =
-        state.list(&scope, None).filter_map(|(key, object)| Some((key.clone(), record::decode::<Noted>(object)?)));
-    all.filter(|(_, noted)| PEOPLE.contains(&&*noted.resource) && noted.is_missing(state)).collect()
+    let all = state.list(&scope, None).filter_map(|(key, object)| Some((key, record::decode::<Noted>(object)?)));
+    let people = all.filter(|(_, noted)| PEOPLE.contains(&&*noted.resource));
+    people.filter_map(|(key, noted)| Some((key.clone(), noted.if_missing(state)?))).collect()
+}
+
+fn has_token(user: &Value) -> bool {
+    !text(&user["spec"]["tokenHash"]).is_empty()
+}
+
+/// The lost user or issuer of this name, so that an administrator can remove it.
+#[must_use]
+pub fn find(state: &State, resource: &str, name: &str) -> Option<Value> {
+    let mut all = missing(state).into_iter().map(|(_, noted)| noted);
+    all.find(|noted| noted.resource == resource && metadata::name(&noted.object) == name).map(|noted| noted.object)
 }
 
 /// All that an administrator can take back.

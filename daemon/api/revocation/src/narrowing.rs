@@ -161,7 +161,7 @@ fn api_binding(older: &Value, newer: Option<&Value>) -> Option<Narrowing> {
         let stored = &mut object["spec"]["permissionClaims"][index];
         if verbs.is_empty() {
             stored["state"] = "Rejected".into();
-            reasons.push(format!("stopped accepting the claim on {} as it was", claim.name()));
+            reasons.push(format!("rejected or narrowed the claim on {}", claim.name()));
         } else if verbs != texts(&stored["verbs"]) {
             reasons.push(format!("accepted the claim on {} only for {}", claim.name(), verbs.join(",")));
             stored["verbs"] = verbs.into();

@@ -74,7 +74,10 @@ pub(crate) async fn list(services: &Services, entry: Entry) -> Value {
     let policy = services.people.newest().await;
     let items = services.people.live(&policy, entry.resource()).into_iter().map(|object| {
         let mut object = Value::clone(object);
-        object["spec"].as_object_mut().and_then(|spec| spec.shift_remove("tokenHash"));
+        let hash = object["spec"].as_object_mut().and_then(|spec| spec.shift_remove("tokenHash"));
+        if entry == Entry::User && hash.is_none_or(|hash| text(&hash).is_empty()) {
+            object["tokenless"] = true.into();
+        }
         object
     });
     json!({"now_ms": services.clock.wall_ms(), "items": Value::from_iter(items), "doubt": doubt(services)})
@@ -205,7 +208,9 @@ pub(crate) async fn restore(services: &Services, names: &[String], is_dry_run: b
 /// Records the removal in every region that responds. The others take it over later.
 pub(crate) async fn remove(services: &Services, entry: Entry, name: &str) -> Result<Value, String> {
     let (policy, word) = (services.people.newest().await, entry.word());
-    let Some(object) = policy.object(entry.resource(), name) else {
+    let lost = lost_people::find(&services.federation.local().read_local(), entry.resource(), name);
+    let present = policy.object(entry.resource(), name).map(|object| Value::clone(object));
+    let Some(object) = &present.or(lost) else {
         let doubt = doubt(services).map(|doubt| format!(" ({doubt})")).unwrap_or_default();
         if entry == Entry::User && services.authenticator.tokens().has_name(name) {
             return Err(format!("{name} is a user of the token file: `hanse user rotate {name}` ends that token"));
