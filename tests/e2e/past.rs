@@ -52,7 +52,8 @@ async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -
     let shell = shell(&federation)?;
     shell.run(&works(
         "set -e; add bob; hanse ws create shop --region us; hanse ws create lab --region us; hanse grant bob cluster-admin root:shop
-         hanse backup region -q --region us --to us.backup
+         add eve; hanse grant eve edit root:shop; hanse backup region -q --region us --to us.backup
+         hanse revoke eve edit root:shop; await has eu 'access:edit:eve.*version.:.deleted'
          at us-1 root delete ws shop; hanse ws create shop --region eu; hanse ws rename lab studio; await at eu-1 root get ws studio",
         &[],
     ))?;
@@ -61,6 +62,8 @@ async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -
 
     shell.run_all(&[
         fails("as bob us-1 root:shop get secrets", &["Forbidden"]),
+        works("as bob us-1 root:$(at us-1 root get ws -o name | grep -o 'shop-.*') get secrets", &["No resources"]),
+        fails("as eve us-1 root:$(at us-1 root get ws -o name | grep -o 'shop-.*') get secrets", &["Forbidden"]),
         works("at us-1 root get ws", &["shop ", " eu ", "shop-", " us ", "studio "]),
         works("hanse status", &["cannot decide: in root:shop-", "was deleted", "hanse review --region us"]),
         works(

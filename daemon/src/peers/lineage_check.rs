@@ -135,7 +135,7 @@ pub(super) fn newer_rows(
     for yielding in state.yieldings(copy, is_newer) {
         findings.push(match (&yielding, can_yield) {
             (Yielding::ClaimLast(id), _) => {
-                let text = "the workspace was deleted, and is back with the grants that it had then";
+                let text = "the workspace was deleted, and is back with its objects and grants";
                 Finding::undecided(Some(id.clone()), witness, text.to_owned())
             }
             (Yielding::Follow(id, _), true) => {

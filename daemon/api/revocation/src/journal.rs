@@ -1,5 +1,6 @@
 //! Records the revocations that no publication shows: those in Roles, RoleBindings, the other rules of ClusterRoles,
-//! service accounts, their token Secrets, and the claims of APIBindings.
+//! service accounts, their token Secrets, and the claims of APIBindings. It also records those in ClusterRoleBindings,
+//! whose publications end with the deletion of their workspace.
 //!
 //! Publishing all these objects would cost every region memory for every workspace. So the leader publishes an *entry*
 //! only for an object that has lost something, and keeps it current from then on. The journal has a fixed size. Its
@@ -19,7 +20,7 @@ use hanse_store::format::WITH_REVOCATIONS;
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
 use hanse_store::object::{OVERHEAD_BYTES, Object};
-use hanse_store::published::{CLUSTER_ROLES, SERVICE_ACCOUNTS};
+use hanse_store::published::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SERVICE_ACCOUNTS};
 use hanse_store::record;
 use hanse_store::state::State;
 use hanse_store::txn::Operation;
@@ -36,7 +37,8 @@ use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::{JOURNAL, scope};
 
 /// The resources whose changes are examined.
-pub(crate) const RESOURCES: [&str; 6] = [ROLE_BINDINGS, ROLES, CLUSTER_ROLES, SERVICE_ACCOUNTS, SECRETS, BINDINGS];
+pub(crate) const RESOURCES: [&str; 7] =
+    [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS, ROLES, CLUSTER_ROLES, SERVICE_ACCOUNTS, SECRETS, BINDINGS];
 /// The name of the header. An entry has its workspace as its namespace, and the header has none.
 pub(crate) const HEADER: &str = "header";
 /// The memory that the entries may take, in every region.
@@ -263,7 +265,7 @@ fn fields(key: &Key, object: &Object) -> Option<Value> {
     let object = parsed(&object.bytes()).ok().filter(|_| !is_ending)?;
     let identity = json!({"uid": metadata::uid(&object)});
     Some(match key.resource() {
-        ROLE_BINDINGS => json!({"roleRef": object["roleRef"], "subjects": object["subjects"]}),
+        CLUSTER_ROLE_BINDINGS | ROLE_BINDINGS => json!({"roleRef": object["roleRef"], "subjects": object["subjects"]}),
         ROLES | CLUSTER_ROLES => {
             let rules = match default_of(key) {
                 // Until the controller has aggregated them, a stored default role has the default's rules.

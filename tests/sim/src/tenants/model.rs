@@ -244,10 +244,11 @@ impl Model {
     }
 
     /// Records that a region continues from the state that it had when the model was `then`. Changes only what
-    /// `docs/operate/backup.md` documents: what the other regions know of refusals and places stays.
+    /// `docs/operate/review.md` documents: what the other regions know of refusals and places stays.
     pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
-        let shared_until = self.shared_until;
         for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
+            // The copies of a deleted workspace are gone, and the journal promises nothing beside full copies.
+            let shared_until = if one.is_ordered { Duration::ZERO } else { self.shared_until };
             let before = then.workspaces.get(id).filter(|before| !before.is_lost);
             one.restore_grants(before, now, shared_until);
             // Its row comes from the backup or from some region's copy, so any former parent is possible.

@@ -8,7 +8,7 @@ use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::items;
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object};
-use hanse_store::published::{CLUSTER_ROLES, EXPORTS, PEOPLE};
+use hanse_store::published::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, PEOPLE};
 use hanse_store::record;
 use hanse_store::restored::Restored;
 use hanse_store::state::{ROOT, State};
@@ -82,10 +82,12 @@ impl<'a> Comparer<'a> {
         self.transactions
     }
 
-    /// Compares one logical cluster. An entry of the journal has more of its object than the copy has.
+    /// Compares one logical cluster. An entry of the journal has more of its object than the copy has, except of a
+    /// ClusterRoleBinding: there a whole copy has all of it, and gets each change first.
     pub(super) fn cluster(&mut self, id: &ClusterId, copy: ClusterCopy, entries: &[&Entry]) {
         let mut journaled = BTreeSet::new();
-        for entry in entries.iter().filter(|_| !matches!(copy, ClusterCopy::Void)) {
+        let is_whole = matches!(copy, ClusterCopy::Whole(_));
+        for entry in entries.iter().filter(|entry| !is_whole || entry.key.resource() != CLUSTER_ROLE_BINDINGS) {
             match &entry.version {
                 Version::Deleted => self.object(&entry.key, None, entry.revision),
                 Version::Fields(fields) => self.object(&entry.key, Some(fields), entry.revision),
