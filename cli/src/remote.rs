@@ -138,7 +138,7 @@ impl Remote {
     fn served<T>(&self, response: Result<T, ClientError>) -> Result<T, ClientError> {
         let Some(response) = unless("NotFound", response)? else {
             return Err(ClientError::Refused(format!(
-                "{} takes no administrative commands: it is older than Hanse 0.3.0, or no Hanse; type this on a daemon's machine",
+                "{} does not take this administrative command: it is an older Hanse, or none; upgrade it, or type this on a daemon's machine",
                 self.kube.reached()?.server().0
             )));
         };

@@ -52,8 +52,9 @@ async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -
     let shell = shell(&federation)?;
     shell.run(&works(
         "set -e; add bob; hanse ws create shop --region us; hanse ws create lab --region us; hanse grant bob cluster-admin root:shop
-         add eve; hanse grant eve edit root:shop; hanse backup region -q --region us --to us.backup
-         hanse revoke eve edit root:shop; await has eu 'access:edit:eve.*version.:.deleted'
+         add eve; hanse grant eve edit root:shop; hanse ws create trip --region us; hanse backup region -q --region us --to us.backup
+         hanse ws move root:trip --region eu --unpin; hanse ws move root:trip --region us --unpin
+         hanse revoke eve edit root:shop; await has eu 'version.:.deleted'; sleep 1
          at us-1 root delete ws shop; hanse ws create shop --region eu; hanse ws rename lab studio; await at eu-1 root get ws studio",
         &[],
     ))?;
@@ -68,7 +69,11 @@ async fn a_restore_gives_no_path_to_a_deleted_workspace_and_undoes_no_rename() -
         works("hanse status", &["cannot decide: in root:shop-", "was deleted", "hanse review --region us"]),
         works(
             "hanse review --region us --confirm",
-            &["root:studio: the workspace was renamed or moved from root:lab", "confirmed"],
+            &[
+                "root:studio: the workspace was renamed or moved from root:lab",
+                "root:trip: the workspace had another home",
+                "confirmed",
+            ],
         ),
         works("hanse status >status; ! grep 'older state' status", &[]),
     ])?;
@@ -241,9 +246,12 @@ async fn ended_credentials_stay_ended_and_a_name_loses_all_that_it_holds() -> Re
     let mut federation = Federation::up("eu,us", 1)?;
     let shell = shell(&federation)?;
     shell.run_all(CREDENTIALS)?;
-    let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);
-    lose(&mut federation, &shell, "us-1", &restore).await?;
+    federation.kill("us-1")?;
+    fs::remove_dir_all(federation.path().join("us-1/data"))?;
+    shell.run(&works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]))?;
+    federation.start("us-1")?;
     shell.run_all(&[
+        works("await as admin us-1 root:acme get configmaps", &[]),
         fails("at us-1 root:acme get configmaps", &["must be logged in"]),
         fails("at eu-1 root get configmaps", &["must be logged in"]),
         works(

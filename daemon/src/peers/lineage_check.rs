@@ -62,6 +62,10 @@ impl LineageCheck {
         }
         let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await.map_err(Error::msg)?;
 
+        // The next step gives these workspaces the copy's epoch.
+        let returned = been_away(&*self.home.read_linearizable().await?, witness, &copy);
+        self.api.add_findings(returned).await?;
+
         let mut parts = Learned::parts(witness, &copy, &heads);
         let last = parts.pop();
         for part in parts {
@@ -159,6 +163,17 @@ pub(super) fn newer_rows(
         operations.push(Operation::Distrust { id, group });
     }
     (findings, operations)
+}
+
+/// The workspaces that have left this region and returned. Only their other homes had a journal of that time.
+fn been_away(state: &State, witness: &GroupId, copy: &Documents) -> Vec<Finding> {
+    let text = "the workspace had another home in between: repeat the revocations in its Roles, RoleBindings, service \
+                accounts, token Secrets and claims";
+    let has_returned = |id: &ClusterId, epoch| {
+        copy.get(id).is_some_and(|row| row.epoch > epoch && !row.deleted && row.heir().is_none())
+    };
+    let returned = state.clusters().filter(|(id, cluster)| has_returned(id, cluster.epoch));
+    returned.map(|(id, _)| Finding::undecided(Some(id.clone()), witness, text.to_owned())).collect()
 }
 
 /// The former homes that a row here has, and the copy's row of the same stay lacks. A stay only ever loses some.

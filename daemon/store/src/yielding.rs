@@ -105,8 +105,8 @@ impl Steps<'_> {
         if row.encode().is_err() { Ok(()) } else { self.write(row) }
     }
 
-    /// The placements of a row that only a copy has. They stay as the other regions know them, unless a living workspace
-    /// has the name here. One that has come back with this state does not count as living: it yields next.
+    /// The placements of a row that only a copy has. They stay as the other regions know them, unless a workspace has
+    /// taken the name since. An older claim wins anyway, as long as it holds.
     pub(crate) fn returning_placements(&self, row: &Row, last: &Placement) -> Vec<Placement> {
         let state = &*self.state;
         if state.format < format::WITH_YIELDING || Mutant::PastDisplaces.lives() {
@@ -114,7 +114,8 @@ impl Steps<'_> {
         }
         let holder = state.tree.child(&last.parent, &last.name).and_then(|holder| state.tree.get(holder));
         let is_taken = holder.is_some_and(|holder| {
-            holder.owner != state.group || last_lamport(&holder.row) >= Some(state.first_lamport())
+            let newer_from = if holder.owner == state.group { state.first_lamport() } else { last.lamport };
+            last_lamport(&holder.row) >= Some(newer_from)
         });
         if is_taken { vec![self.last_claim(last)] } else { row.placements.clone() }
     }

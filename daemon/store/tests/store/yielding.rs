@@ -61,6 +61,20 @@ fn a_deleted_workspace_comes_back_behind_the_one_that_has_its_name_in_another_re
 }
 
 #[test]
+fn a_workspace_that_has_come_back_stays_behind_its_successor_when_that_one_is_lost() {
+    let (mut eu, mut us, backup) = with_shop();
+    let without_successor = snapshot(&us);
+    delete(&mut eu, "old");
+    deliver(&eu, &mut us);
+    done(&mut us, txn(vec![create("new", "root", "shop")]));
+    let mut eu = revived("eu", &backup, NOW_MS);
+    compare(&mut eu, &mut us);
+
+    compare(&mut revived("us", &without_successor, NOW_MS + 60_000), &mut eu);
+    assert_eq!(holder(&eu, "root:shop").as_deref(), Some("new"));
+}
+
+#[test]
 fn a_deleted_workspace_comes_back_behind_a_lost_one_of_its_own_region() {
     let (mut eu, mut us, backup) = with_shop();
     delete(&mut eu, "old");
