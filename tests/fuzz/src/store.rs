@@ -23,6 +23,7 @@ use hanse_store::snapshot::restore;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Precondition, Region, Txn};
+use hanse_store::yielding::Yielding;
 use hanse_tree::document::DocumentId;
 
 use crate::handover::{revived, there_and_back};
@@ -152,12 +153,27 @@ fn budgeted() -> Vec<Txn> {
     txns().into_iter().chain(operations.map(txn)).collect()
 }
 
+/// The life cycle, and then the operations of format 8.
+fn yielding() -> Vec<Txn> {
+    let operations = [
+        Operation::RaiseFormat { to: 8, roster: 2 },
+        Operation::Yield(Yielding::ClaimLast(id("w1"))),
+        Operation::Yield(Yielding::Follow(id("w1"), Bytes::from_static(b"junk"))),
+        Operation::ForgetTombstones(vec![id("w2")]),
+    ];
+    let txn = |operation| Txn { time_ms: 1_000_000, preconditions: Vec::new(), operations: vec![operation] };
+    txns().into_iter().chain(operations.map(txn)).collect()
+}
+
 fn commands() -> Vec<Vec<u8>> {
-    [budgeted(), there_and_back(), revived()].iter().flatten().map(|txn| txn.encode().to_vec()).collect()
+    [budgeted(), yielding(), there_and_back(), revived()].iter().flatten().map(|txn| txn.encode().to_vec()).collect()
 }
 
 fn logs() -> Vec<Vec<u8>> {
-    [budgeted(), there_and_back(), revived()].iter().map(|txns| input::framed(txns.iter().map(Txn::encode))).collect()
+    [budgeted(), yielding(), there_and_back(), revived()]
+        .iter()
+        .map(|txns| input::framed(txns.iter().map(Txn::encode)))
+        .collect()
 }
 
 /// Input: a log command. Checks the round trip.

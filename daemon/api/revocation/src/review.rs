@@ -147,7 +147,9 @@ impl Review {
         let confirmed = state.get(&record::key(CONFIRMED, "last")).and_then(|object| record::decode(object));
         if confirmed != Some(restored.begun) {
             review.waiting = others.iter().filter(|group| state.must_learn_from(group)).cloned().collect();
-            let doubt = doubt(state, restored).filter(|_| review.waiting.is_empty());
+            // Version 0.3 has met the other regions without a comparison, and has told the operator what to repeat.
+            let is_from_before = !others.is_empty() && state.count(&record::scope(COMPARED)) == 0;
+            let doubt = doubt(state, restored).filter(|_| review.waiting.is_empty() && !is_from_before);
             review.undecided.extend(doubt.map(|text| Item { workspace: None, text, region: None }));
         }
         review
