@@ -160,13 +160,16 @@ fn a_region_with_a_low_disk_takes_no_move_and_lets_workspaces_be_unpinned() -> R
         let eu = federation.client("eu-1")?;
         eu.post(WORKSPACES, &workspace("bob", None)).await?.ok()?;
         eu.post(WORKSPACES, &workspace("pinned", Some("us"))).await?.ok()?;
+        let (dry_run, order) = (format!("{MOVE}?dryRun=All"), json!({"region": "us"}));
+        until("it fits at first", async || Ok(eu.post(&dry_run, &order).await?.status.is_success())).await?;
+
         // Below a quarter of the reserve, the daemon would write nothing at all.
         let disk = rustix::fs::statvfs(federation.path())?;
         let reserve_mb = i64::try_from((disk.f_bavail * disk.f_frsize * 2) >> 20)?;
         let us = reconfigure(&mut federation, "us-1", on_disk("reserve_mb", reserve_mb.into())).await?;
 
         until("the move is refused", async || {
-            let answer = eu.post(&format!("{MOVE}?dryRun=All"), &json!({"region": "us"})).await?;
+            let answer = eu.post(&dry_run, &order).await?;
             Ok(answer.json()["message"].to_string().contains("MiB of disk, and its daemon us-1 can give 0 MiB"))
         })
         .await?;

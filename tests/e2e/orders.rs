@@ -91,12 +91,11 @@ fn a_restore_deletes_no_workspace_and_its_orphans_can_be_moved() -> Result<()> {
         let us = federation.client("us-1")?;
         let old = create(&us, "root", "old", "us").await?;
         let team = create(&us, "root:old", "team", "eu").await?;
-        let shop = create(&us, &team, "shop", "us").await?;
+        let shop = create(&us, &team, "shop", "eu").await?;
         let maps = format!("/clusters/{shop}/api/v1/namespaces/default/configmaps");
         us.post(&maps, &configmap("kept", "x")).await?.ok()?;
         federation.hanse("eu-1", &["backup", "region", "--to", &backup, "-o", "json"])?;
         let (orphan, to_root) = (format!("/clusters/{old}/{WORKSPACES}/team"), json!({"parent": "root"}));
-        us.post(&format!("{orphan}/move"), &to_root).await?.ok()?;
         us.delete(&format!("/clusters/root/{WORKSPACES}/old")).await?.ok()?;
         until("old is gone", async || Ok(us.get(&format!("/clusters/root/{WORKSPACES}/old")).await?.status == 404))
             .await?;

@@ -195,6 +195,36 @@ async fn the_backup_of_a_lost_root_brings_back_no_removed_user_and_no_administra
     end(federation)
 }
 
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn a_restore_with_an_old_token_file_revives_no_token_that_was_replaced_by_hand() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        r#"set -e; cp -r $data/pki admin; hanse backup region -q --region eu --to eu.backup; server eu-1 >url
+           sed -i 's/^[^,]*,kcp-admin/0123456789abcdef0123456789abcdef,kcp-admin/' $data/pki/tokens.csv
+           await at us-1 root --token 0123456789abcdef0123456789abcdef get ws"#,
+        &[],
+    ))?;
+    federation.kill("eu-1")?;
+    fs::remove_dir_all(federation.path().join("eu-1"))?;
+
+    shell.run(&works(
+        "hansed restore --from eu.backup --root-dir admin --like $data/us-1/hansed.toml --address $(cut -d/ -f3 url) --data-dir $data/eu-1",
+        &["restored region eu"],
+    ))?;
+    federation.start("eu-1")?;
+    shell.run_all(&[
+        works(
+            "until hanse --socket $data/eu-1/admin.sock review | grep 'was replaced'; do sleep 0.2; done",
+            &["the token of kcp-admin"],
+        ),
+        fails("kubectl -s $(cat url)/clusters/root get ws", &["must be logged in"]),
+        works("grep users_outlast_copy $data/eu-1/hansed.toml", &["true"]),
+    ])?;
+    end(federation)
+}
+
 const CREDENTIALS: &[Step] = &[
     fails(
         "add carol; kubectl get federationuser carol -o yaml >manifest; hanse user remove carol; kubectl apply -f manifest",

@@ -70,10 +70,7 @@ impl Mutant {
     #[must_use]
     pub fn lives(self) -> bool {
         static CHOSEN: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
-        let named = || {
-            let name = std::env::var("HANSE_MUTANT").ok()?;
-            Self::ALL.into_iter().find(|mutant| format!("{mutant:?}") == name)
-        };
-        Self::ARE_HERE && *CHOSEN.get_or_init(named) == Some(self)
+        let is_named = |mutant: &Self| std::env::var("HANSE_MUTANT").is_ok_and(|name| format!("{mutant:?}") == name);
+        Self::ARE_HERE && *CHOSEN.get_or_init(|| Self::ALL.into_iter().find(is_named)) == Some(self)
     }
 }

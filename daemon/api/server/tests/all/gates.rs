@@ -144,7 +144,7 @@ async fn pages_are_answered_below_clusters_and_at_the_host() {
     let paths = region.get("//").await.expect(200);
     assert!(paths["paths"].as_array().unwrap().contains(&json!("/apis")));
     let verbose = region.get("//readyz?verbose").await;
-    assert_eq!(verbose.bytes, "[+]ping ok\n[+]shutdown ok\nreadyz check passed\n");
+    assert_eq!(verbose.bytes, "[+]ping ok\n[+]shutdown ok\n[+]compared ok\nreadyz check passed\n");
     let tag = region.get("/api").await.header("etag").to_owned();
     assert_eq!(region.send("GET /api", &[("if-none-match", &tag)], "").await.status, 304);
 }
