@@ -241,6 +241,12 @@ impl Move<'_> {
     /// Takes the step once the record has not changed for [`IDLE_MAX`]. Returns at a change, or after a few seconds.
     async fn idle(&self, step: Step) -> Result<(), Halt> {
         let left = IDLE_MAX.saturating_sub(self.age(self.transit.at_ms));
+        if left.is_zero() && step == Step::Drop {
+            // The daemon that has written the record's time may have a wrong clock.
+            self.changed(WAIT_MAX * 5).await;
+            let is_idle = self.home().read_local().transit(self.id).as_ref() == Some(&self.transit);
+            return if is_idle { self.submit(step).await } else { Ok(()) };
+        }
         if left.is_zero() {
             return self.submit(step).await;
         }

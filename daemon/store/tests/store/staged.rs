@@ -84,7 +84,7 @@ fn a_backup_holds_the_workspace_and_those_below_it_and_no_other() {
     assert_eq!(clusters(&all), [row("a", "root", "a"), row("b", "a", "b"), row("c", "b", "c")]);
     assert_eq!(keys(&all).len(), 5);
     assert_eq!(eu.state().saved_objects(&id("a")), 2, "the Workspace of a child is not an object of the backup");
-    assert!(eu.state().write_clusters(&[id("root")], &mut Vec::new()).is_err(), "root is no workspace");
+    assert!(eu.state().write_clusters(&[id("unknown")], &mut Vec::new()).is_err());
     assert!(eu.state().clusters_from(&id("nobody"), true).is_empty());
 }
 

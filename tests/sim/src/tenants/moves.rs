@@ -23,8 +23,9 @@ impl Actor {
     /// A move waits for every region and for a standby. The model does not know what becomes of a revocation whose
     /// workspace leaves before its region is compared.
     pub(super) fn may_change_homes(&self) -> bool {
-        let lags = matches!(self.standby, Some(Standby::Lags(..)));
-        self.model.lost_regions.is_empty() && !lags && self.model.unsettled_since.is_none()
+        // A fault may have ended the standby, and nobody replaces it.
+        let has_standby = matches!(self.standby, Some(Standby::Follows(_) | Standby::Lags(..)));
+        self.model.lost_regions.is_empty() && !has_standby && self.model.unsettled_since.is_none()
     }
 
     /// Asks for the home of a workspace.
