@@ -85,7 +85,10 @@ pub(super) async fn enterable<'a>(
         let mut slice = services.policies.candidates(state, user, after.as_ref(), SLICE).await;
         for id in &slice {
             let Some(group) = state.home_of(id).filter(|group| !skipped.contains(*group)) else { continue };
-            if user.is_administrator() || Rights::of(user, &services.policies.held(state, id)).may_enter() {
+            // A full copy keeps the old version of a binding whose change it has left out.
+            let is_known = || copy::left_out_of(state, group, id) == 0 || copy::is_whole(state, id);
+            let may_enter = || is_known() && Rights::of(user, &services.policies.held(state, id)).may_enter();
+            if user.is_administrator() || may_enter() {
                 found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
             }
         }
