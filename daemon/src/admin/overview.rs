@@ -162,7 +162,7 @@ impl Overview {
     pub(crate) async fn own_status(&self) -> DaemonStatus {
         let raft = self.group.status();
         let view = self.home.read_local();
-        let TreeDigest { heads, workspaces, digest } = self.digests.of(&view).await;
+        let tree = self.tree_status(&view).await;
         let engine_responds = timeout(ENGINE_MAX, self.group.engine_responds()).await.unwrap_or(false);
         let failure = self.group.failure().borrow().as_ref().map(ToString::to_string);
         let (space, memory) = (self.space.bytes(), self.home.memory());
@@ -193,18 +193,7 @@ impl Overview {
             forwarded: Some(self.admitted.forwarded() as u64),
             certificate_end_ms: self.certificate_end_ms(),
             certificate_error: self.renewal.error(),
-            tree: Some(TreeStatus {
-                digest,
-                workspaces,
-                deleted_workspaces: view.tally().tombstones().len() as u64,
-                heads,
-                lag: self.contacts.lag(),
-                copies: self.copies(&view),
-                ignored_rows: ignored_rows(&view),
-                partings: self.history.partings(),
-                parcels: custody::kept_parcels(&view),
-                moves: hanse_api_workspace::handover::departures(&view).take(MOVES_MAX).collect(),
-            }),
+            tree: Some(tree),
             voters: raft.voters.iter().map(|daemon| daemon.0).collect(),
             learners: raft.learners.iter().map(|daemon| daemon.0).collect(),
             followers: raft.followers.iter().map(follower).collect(),
@@ -229,6 +218,22 @@ impl Overview {
             credential_errors: self.credentials.load().to_vec(),
             encrypts: Some(self.config.encryption_keys.is_some()),
             ..self.of_api()
+        }
+    }
+
+    async fn tree_status(&self, view: &Arc<State>) -> TreeStatus {
+        let TreeDigest { heads, workspaces, digest } = self.digests.of(view).await;
+        TreeStatus {
+            digest,
+            workspaces,
+            deleted_workspaces: view.tally().tombstones().len() as u64,
+            heads,
+            lag: self.contacts.lag(),
+            copies: self.copies(view),
+            ignored_rows: ignored_rows(view),
+            partings: self.history.partings(),
+            parcels: custody::kept_parcels(view),
+            moves: hanse_api_workspace::handover::departures(view).take(MOVES_MAX).collect(),
         }
     }
 
