@@ -1,6 +1,6 @@
 //! Drills: restored data that tests a backup, and must have no effect outside itself.
 //!
-//! A workspace is a drill if its id begins with [`PREFIX`]. No generated id has a hyphen. The id is in the key of every
+//! A workspace is a drill if its id begins with `drill-`. No generated id has a hyphen. The id is in the key of every
 //! object and event, so the mark holds through a rename, a move and a deletion, and nobody can remove it.
 //!
 //! A whole region is a drill if its state has a record that says so. A recovery and a backup keep that record.

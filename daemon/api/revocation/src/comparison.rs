@@ -2,7 +2,7 @@
 //!
 //! Revisions tell which side is newer. An object that was last written at a revision that the copy has reached is in
 //! the copy, so any difference there is a later change. The exception is a copy from another lineage that never had that
-//! write: see [`Header::gaps`]. All steps can be repeated.
+//! write: see the gaps of a [`Header`]. All steps can be repeated.
 
 mod objects;
 mod people_copy;
