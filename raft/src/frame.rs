@@ -43,6 +43,9 @@ pub(crate) enum Request {
     Ping,
     /// The leader reports that the daemon lacks an entry which it had acknowledged to this leader as durable.
     Lost { vote: Vote, acknowledged: LogId },
+    /// The leader asks how much the daemon has of its snapshot, which ends with this entry and has so many bytes. Older
+    /// versions refuse it.
+    Received { last: LogId, bytes: u64 },
 }
 
 /// A follower's response to `Append`.
@@ -76,6 +79,8 @@ pub(crate) enum Response {
     ReadIndex(u64),
     /// A snapshot was installed, or was not needed. The vote shows whether the sender is still the leader.
     Snapshot(Vote),
+    /// The bytes that an interrupted upload has left.
+    Received(u64),
 }
 
 /// The reason why a request was rejected.
@@ -180,6 +185,10 @@ impl Request {
                 put_vote(&mut to, vote);
                 put_log_id(&mut to, acknowledged);
             }
+            Self::Received { last, bytes } => {
+                put_log_id(&mut to, last);
+                to.u64(*bytes);
+            }
         }
         to.into_bytes()
     }
@@ -236,6 +245,7 @@ impl Request {
                 Self::Lost { vote, acknowledged }
             }
             9 => Self::WitnessedReadIndex { term: reader.u64()? },
+            10 => Self::Received { last: get_log_id(&mut reader)?, bytes: reader.u64()? },
             _ => return Err(Malformed("unknown kind of request")),
         };
         reader.end()?;
@@ -253,6 +263,7 @@ impl Request {
             Self::Ping => 7,
             Self::Lost { .. } => 8,
             Self::WitnessedReadIndex { .. } => 9,
+            Self::Received { .. } => 10,
         }
     }
 
@@ -328,6 +339,10 @@ impl Response {
                 to.u8(7);
                 put_vote(&mut to, vote);
             }
+            Self::Received(bytes) => {
+                to.u8(8);
+                to.u64(*bytes);
+            }
         }
         to.into_bytes()
     }
@@ -356,6 +371,7 @@ impl Response {
             5 => Self::Unknown(get_text(&mut reader)?),
             6 => Self::ReadIndex(reader.u64()?),
             7 => Self::Snapshot(get_vote(&mut reader)?),
+            8 => Self::Received(reader.u64()?),
             _ => return Err(Malformed("unknown kind of answer")),
         };
         reader.end()?;
@@ -370,19 +386,26 @@ pub(crate) struct UploadHead {
     pub(crate) vote: Vote,
     /// Length of the file.
     pub(crate) bytes: u64,
+    /// The snapshot's last entry, and the position at which the body begins. `None` for a receiver that cannot resume.
+    pub(crate) resumed: Option<(LogId, u64)>,
 }
 
 /// The kind byte of a snapshot upload. The kinds of uploads start at this value.
 const SNAPSHOT: u8 = 32;
+const RESUMED_SNAPSHOT: u8 = 33;
 
 impl UploadHead {
     pub(crate) fn encode(&self, address: &Address) -> Bytes {
         let mut to = Writer::with_capacity(128);
         to.u8(VERSION);
-        to.u8(SNAPSHOT);
+        to.u8(if self.resumed.is_some() { RESUMED_SNAPSHOT } else { SNAPSHOT });
         address.put(&mut to);
         put_vote(&mut to, &self.vote);
         to.u64(self.bytes);
+        if let Some((last, position)) = &self.resumed {
+            put_log_id(&mut to, last);
+            to.u64(*position);
+        }
         to.into_bytes()
     }
 
@@ -390,10 +413,13 @@ impl UploadHead {
     pub(crate) fn decode(frame: Bytes, here: &Address, from: DaemonId) -> Result<Self, (Refusal, String)> {
         let (kind, mut reader) = here.open(frame)?;
         let mut body = || {
-            if kind != SNAPSHOT {
+            if kind != SNAPSHOT && kind != RESUMED_SNAPSHOT {
                 return Err(Malformed("unknown kind of upload"));
             }
-            let head = Self { vote: get_vote(&mut reader)?, bytes: reader.u64()? };
+            let mut head = Self { vote: get_vote(&mut reader)?, bytes: reader.u64()?, resumed: None };
+            if kind == RESUMED_SNAPSHOT {
+                head.resumed = Some((get_log_id(&mut reader)?, reader.u64()?));
+            }
             if head.vote.leader_id.voted_for != from || !head.vote.committed {
                 return Err(Malformed("a leader does not send this"));
             }

@@ -67,7 +67,7 @@ fn every_frame_reads_back_as_it_was_written() {
     for response in responses() {
         assert_eq!(format!("{:?}", Response::decode(response.encode()).unwrap()), format!("{response:?}"));
     }
-    let head = UploadHead { vote: Vote::new_committed(1, FROM), bytes: 5 };
+    let head = UploadHead { vote: Vote::new_committed(1, FROM), bytes: 5, resumed: Some((log_id(1, 7), 3)) };
     assert_eq!(UploadHead::decode(head.encode(&here()), &here(), FROM).unwrap(), head);
 }
 

@@ -65,9 +65,11 @@ pub fn requests() -> Vec<Bytes> {
         Request::ReadIndex,
         Request::Ping,
         Request::WitnessedReadIndex { term: 5 },
+        Request::Received { last: log_id(2, 4), bytes: 300 },
     ];
     let mut frames: Vec<Bytes> = requests.iter().map(|request| request.encode(&address())).collect();
-    frames.push(UploadHead { vote, bytes: 300 }.encode(&address()));
+    let heads = [None, Some((log_id(2, 4), 100))].map(|resumed| UploadHead { vote, bytes: 300, resumed });
+    frames.extend(heads.iter().map(|head| head.encode(&address())));
     frames
 }
 

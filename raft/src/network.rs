@@ -178,6 +178,17 @@ impl Peer {
             _ => Err(self.unfit()),
         }
     }
+
+    /// Asks where the upload of a snapshot can go on. `None` if the daemon is too old for that.
+    async fn resumption(&self, last: Option<LogId>, bytes: u64) -> Result<Option<(LogId, u64)>, Unreachable<Kind>> {
+        let Some(last) = last else { return Ok(None) };
+        match self.links.ask(self.target, &Request::Received { last, bytes }, self.links.append_wait).await {
+            Ok(Response::Received(position)) => Ok(Some((last, position))),
+            Ok(Response::Refused(Refusal::Malformed, _)) => Ok(None),
+            Ok(response) => Err(Unreachable::from_string(format!("the daemon takes no snapshot: {response:?}"))),
+            Err(error) => Err(Unreachable::new(&error)),
+        }
+    }
 }
 
 impl RaftNetworkV2<Kind> for Peer {
@@ -247,7 +258,9 @@ impl RaftNetworkV2<Kind> for Peer {
         };
         let body = FileReader::new(file.clone()).and_then(|body| Ok((body, file.length()?)));
         let (body, bytes) = body.map_err(|error| Unreachable::new(&error))?;
-        let head = UploadHead { vote, bytes }.encode(&self.links.address(self.target));
+        let resumed = self.resumption(snapshot.meta.last_log_id, bytes).await?;
+        let body = body.starting_at(resumed.map_or(0, |(_, position)| position));
+        let head = UploadHead { vote, bytes, resumed }.encode(&self.links.address(self.target));
         let upload = self.links.net.upload(self.target, head, Box::new(body), self.links.snapshot_idle);
         let response = tokio::select! {
             response = upload => response,

@@ -200,10 +200,14 @@ async fn a_replica_whose_log_is_gone_elsewhere_catches_up_through_a_snapshot() {
     trio.run(away).await;
     until("a second try", || trio.hub.uploads() >= 2).await;
     assert!(trio.group(away).status().snapshot.is_none());
+    // No upload carries the whole snapshot.
+    trio.hub.break_uploads_after(600);
+    let refused = trio.hub.uploads();
     trio.disks[&away].leave_free(None);
     let expected: Vec<_> = (0..200).map(command).collect();
     assert_eq!(trio.read(away).await, expected);
     assert!(trio.group(away).status().snapshot.is_some());
+    assert!(trio.hub.uploads() > refused + 1);
     // What was installed is durable.
     trio.kill(away).await;
     trio.run(away).await;

@@ -17,7 +17,7 @@ use crate::error::Failure;
 use crate::frame::{Address, Appended, Refusal, Request, Response, UploadHead, group_of};
 use crate::read::index::{self, Witness};
 use crate::replica::{Attempt, Replica, Route};
-use crate::snapshots::{SnapshotData, Unfinished, check};
+use crate::snapshots::{Partial, SnapshotData, Unfinished, check};
 use crate::status::DiskCondition;
 use crate::work::work;
 
@@ -144,6 +144,10 @@ async fn execute(replica: &Replica, from: DaemonId, request: Request) -> Respons
             Response::Refused(Refusal::Busy, "the state of this replica differs from the majority's".to_owned())
         }
         Request::Ping => Response::Done,
+        Request::Received { last, bytes } => match replica.receiving.try_lock() {
+            Ok(_) => Response::Received(replica.snapshots.received((from, last, bytes))),
+            Err(_) => Response::Refused(Refusal::Busy, "another snapshot is being received".to_owned()),
+        },
         Request::Lost { vote, acknowledged } => lost(replica, vote, acknowledged),
     }
 }
@@ -259,36 +263,62 @@ async fn receive(
         return Err((Refusal::Busy, "another snapshot is being received".to_owned()));
     };
     let failed = |error: io::Error| (Refusal::Snapshot, error.to_string());
-    let (file, unfinished) = replica.snapshots.begin(head.bytes).map_err(failed)?;
-    write_down(replica, &file, &mut body, head.bytes).await.map_err(failed)?;
+    let mut partial = resumed(replica, from, &head).map_err(failed)?;
+    if let Err(interruption) = write_down(replica, &mut partial, &mut body, head.bytes).await.map_err(failed)? {
+        drop(replica.snapshots.replace_partial(partial.origin.map(|_| partial)));
+        return Err(failed(interruption));
+    }
+    let Partial { file, unfinished, .. } = partial;
     let meta = checked(replica, file.clone()).await.map_err(failed)?;
     install(replica, head, meta, file, unfinished).await
 }
 
-/// Writes the body to the file as it arrives.
+/// The file that an upload continues, or a new one.
+fn resumed(replica: &Replica, from: DaemonId, head: &UploadHead) -> io::Result<Partial> {
+    let (origin, position) =
+        head.resumed.map_or((None, 0), |(last, position)| (Some((from, last, head.bytes)), position));
+    let kept = replica.snapshots.replace_partial(None).filter(|kept| (kept.origin, kept.bytes) == (origin, position));
+    match kept {
+        Some(kept) => Ok(kept),
+        None if position > 0 => Err(io::Error::other("the beginning of the snapshot is no longer here")),
+        None => {
+            let (file, unfinished) = replica.snapshots.begin(head.bytes)?;
+            Ok(Partial { origin, file, unfinished, bytes: 0 })
+        }
+    }
+}
+
+/// Appends the body to the file as it arrives, until that has `bytes`. The outer error is the disk's. The inner one is the
+/// link's, and the file then has all that has arrived.
 async fn write_down(
     replica: &Replica,
-    file: &Arc<dyn DiskFile>,
+    partial: &mut Partial,
     body: &mut (dyn AsyncRead + Send + Unpin),
     bytes: u64,
-) -> io::Result<()> {
+) -> io::Result<io::Result<()>> {
     let (snapshots, idle) = (&replica.snapshots, replica.config.limits.snapshot_idle);
-    let mut body = body.take(bytes);
-    let mut left = bytes;
-    while left > 0 {
+    let mut body = body.take(bytes.saturating_sub(partial.bytes));
+    while partial.bytes < bytes {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        while chunk.len() < CHUNK_BYTES && left > 0 {
-            let read = timeout(idle, body.read_buf(&mut chunk)).await.map_err(io::Error::from)??;
-            if read == 0 {
-                return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the upload ended early"));
+        let reading = async {
+            while chunk.len() < CHUNK_BYTES && body.limit() > 0 {
+                if timeout(idle, body.read_buf(&mut chunk)).await?? == 0 {
+                    return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the upload ended early"));
+                }
             }
-            left = left.saturating_sub(read as u64);
-        }
-        let (file, room) = (file.clone(), snapshots.clone());
+            Ok(())
+        };
+        let read = reading.await;
+
+        let (file, room) = (partial.file.clone(), snapshots.clone());
+        partial.bytes += chunk.len() as u64;
         work(&*snapshots.disk, move || room.has_room(0).and_then(|()| file.append(&chunk))).await??;
+        if read.is_err() {
+            return Ok(read);
+        }
     }
-    let file = file.clone();
-    work(&*snapshots.disk, move || file.sync()).await?
+    let file = partial.file.clone();
+    work(&*snapshots.disk, move || file.sync()).await?.map(Ok)
 }
 
 /// Verifies the whole received file, so that no damaged snapshot is installed.

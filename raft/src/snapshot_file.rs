@@ -227,6 +227,11 @@ impl FileReader {
         let end = file.length()?;
         Ok(Self { file, position: 0, end })
     }
+
+    /// Begins at this position, or at the end if that is earlier.
+    pub(crate) fn starting_at(self, position: u64) -> Self {
+        Self { position: position.min(self.end), ..self }
+    }
 }
 
 impl Read for FileReader {

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use hanse_base::disk::{Disk, DiskFile};
-use hanse_base::id::GroupId;
+use hanse_base::id::{DaemonId, GroupId};
 use hanse_base::mutant::Mutant;
 use hanse_metrics::counter::Counter;
 use openraft::LogIdOptionExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::config::GroupConfig;
-use crate::consensus::SnapshotMeta;
+use crate::consensus::{LogId, SnapshotMeta};
 use crate::directories::snapshot_directory;
 use crate::error::StartError;
 use crate::log::lock;
@@ -34,6 +34,8 @@ pub(crate) struct Snapshots {
     /// See [`crate::config::Limits::free_bytes_min`].
     free_bytes_min: u64,
     current: std::sync::Mutex<Option<Current>>,
+    /// What the last interrupted upload has left.
+    partial: std::sync::Mutex<Option<Partial>>,
     /// Makes names of unfinished files unique.
     unfinished: AtomicU64,
     is_stopped: AtomicBool,
@@ -48,6 +50,19 @@ pub(crate) struct Current {
     pub(crate) meta: SnapshotMeta,
     pub(crate) file: Arc<dyn DiskFile>,
     path: PathBuf,
+    pub(crate) bytes: u64,
+}
+
+/// Identifies a snapshot's file: its sender, its last entry and its length.
+pub(crate) type Origin = (DaemonId, LogId, u64);
+
+/// The beginning of a snapshot that is being received.
+pub(crate) struct Partial {
+    /// `None` if its sender cannot resume.
+    pub(crate) origin: Option<Origin>,
+    pub(crate) file: Arc<dyn DiskFile>,
+    pub(crate) unfinished: Unfinished,
+    /// The length of the file.
     pub(crate) bytes: u64,
 }
 
@@ -127,6 +142,7 @@ impl Snapshots {
             group: config.group.clone(),
             free_bytes_min: config.limits.free_bytes_min,
             current: std::sync::Mutex::new(current),
+            partial: std::sync::Mutex::default(),
             unfinished: AtomicU64::new(0),
             is_stopped: AtomicBool::new(false),
             work: Arc::new(Semaphore::new(WORK_MAX as usize)),
@@ -155,6 +171,16 @@ impl Snapshots {
 
     pub(crate) fn current(&self) -> Option<Current> {
         lock(&self.current).clone()
+    }
+
+    /// The bytes that an interrupted upload of this snapshot has left.
+    pub(crate) fn received(&self, origin: Origin) -> u64 {
+        lock(&self.partial).as_ref().filter(|partial| partial.origin == Some(origin)).map_or(0, |partial| partial.bytes)
+    }
+
+    /// Replaces what an interrupted upload has left, and returns it.
+    pub(crate) fn replace_partial(&self, partial: Option<Partial>) -> Option<Partial> {
+        std::mem::replace(&mut *lock(&self.partial), partial)
     }
 
     /// Creates a temporary file for a snapshot of about `bytes`, if the disk has space for it.
@@ -218,6 +244,7 @@ impl Snapshots {
         if !Mutant::SnapshotNotSynced.lives() {
             self.disk.sync_directory(&self.directory)?;
         }
+        drop(self.replace_partial(None));
         let bytes = file.length()?;
         let previous = current.replace(Current { meta: meta.clone(), file, path, bytes });
         // Uploads that are still sending the previous snapshot keep it open.
@@ -234,6 +261,7 @@ impl Snapshots {
         self.is_stopped.store(true, Ordering::Relaxed);
         let all = self.work.acquire_many(WORK_MAX).await;
         self.work.close();
+        drop(self.replace_partial(None));
         drop(all);
     }
 }

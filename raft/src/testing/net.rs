@@ -21,6 +21,8 @@ struct State {
     cut: BTreeSet<(DaemonId, DaemonId)>,
     calls: BTreeMap<(DaemonId, DaemonId), u64>,
     uploads: u64,
+    /// An upload breaks off after this many bytes.
+    upload_bytes_max: Option<usize>,
     /// The time that every call takes to arrive.
     delay: Duration,
     /// Whether leadership transfer requests are dropped; `offers_lost` counts them.
@@ -120,6 +122,10 @@ impl Hub {
         self.0.lock().unwrap().groups.contains_key(&daemon)
     }
 
+    pub(crate) fn break_uploads_after(&self, bytes: usize) {
+        self.0.lock().unwrap().upload_bytes_max = Some(bytes);
+    }
+
     pub(crate) fn uploads(&self) -> u64 {
         self.0.lock().unwrap().uploads
     }
@@ -174,6 +180,7 @@ impl Net for HubNet {
             self.hub.0.lock().unwrap().uploads += 1;
             let mut bytes = Vec::new();
             body.read_to_end(&mut bytes).unwrap();
+            bytes.truncate(self.hub.0.lock().unwrap().upload_bytes_max.unwrap_or(usize::MAX));
             Ok(group.receive_upload(self.here, head, Box::new(Cursor::new(bytes))).await)
         })
     }
