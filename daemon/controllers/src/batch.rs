@@ -37,7 +37,8 @@ impl Batch {
     /// Deletes an object, provided that its revision is still that of `seen`.
     pub(crate) fn delete(&mut self, key: &Key, seen: &Object) {
         self.expect(key, seen.revision());
-        self.push(Operation::Delete(key.clone()), key.as_bytes().len());
+        // Its event has the whole object.
+        self.push(Operation::Delete(key.clone()), key.as_bytes().len() + seen.size());
     }
 
     /// Replaces an object, provided that its revision is still that of `seen`.

@@ -3,10 +3,13 @@
 //!
 //! The rules and their order are upstream's (k8s.io/kubernetes/pkg/controller/clusterroleaggregation).
 //!
-//! Many small roles can select one large one, so the copies must fit the budgets. A role that does not fit gains no
+//! Many small roles can select one large one, so the copies must fit the budgets and a limit. A role that does not fit gains no
 //! rules, but loses those that are revoked. It waits for a change of any role, or for the next retry.
 
+mod rules;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_schema::kind::Subresource;
@@ -21,6 +24,7 @@ use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::{Map, Value, json};
 
+use self::rules::{Roles, RuleId, written};
 use crate::managed::Write;
 use crate::object::{contains, draft, parse};
 use crate::settings::Settings;
@@ -30,10 +34,8 @@ use crate::task::{Item, Now, Step, Task};
 pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 /// The field manager name of upstream's aggregation controller.
 const MANAGER: &str = "clusterrole-aggregation-controller";
-/// Fields of a rule, in the order in which they are written. Only the first is written when it is empty.
-const RULE_FIELDS: [&str; 5] = ["verbs", "apiGroups", "resources", "resourceNames", "nonResourceURLs"];
-/// Maximum size of the rules of one role. A role that would become larger is left unchanged.
-const RULES_BYTES_MAX: usize = 1 << 20;
+/// No role gains rules while the aggregated roles of its logical cluster have this size together.
+const AGGREGATED_BYTES_MAX: usize = 16 << 20;
 
 /// Whether a role has an `aggregationRule`. A byte search avoids parsing.
 fn aggregates(role: &Object) -> bool {
@@ -97,7 +99,7 @@ fn default_roles(settings: &Settings) -> Vec<Value> {
     settings.default_roles.map_or_else(Vec::new, |make| make())
 }
 
-/// The next step for the roles of a logical cluster. Parses only those that take part in an aggregation.
+/// The next step for the roles of a logical cluster. Parses only those that take part in an aggregation, one at a time.
 ///
 /// A group that `is_short` of disk space or memory may refuse additions, so revocations go alone then.
 pub(crate) fn step(
@@ -113,44 +115,35 @@ pub(crate) fn step(
     if aggregated.is_empty() {
         return Step::Gone;
     }
-    let mut roles: BTreeMap<String, Value> =
-        aggregated.iter().map(|(key, object)| (key.name().to_owned(), parse(&object.bytes()))).collect();
-    let defaults = default_roles(settings);
-    let all: Vec<Selector> = roles.values().chain(&defaults).flat_map(selectors).collect();
-    let replaceable: BTreeSet<String> = defaults.iter().map(|role| metadata::name(role).to_owned()).collect();
-    for (key, object) in state.list(&scope, None) {
-        if replaceable.contains(key.name()) || is_selected(object, &all) {
-            roles.entry(key.name().to_owned()).or_insert_with(|| parse(&object.bytes()));
-        }
-    }
-    for mut role in defaults {
-        if let Some(rules) = rules(&role, &roles) {
-            role["rules"] = rules.into();
-        }
-        roles.entry(metadata::name(&role).to_owned()).or_insert(role);
-    }
+    let mut roles = participants(state, &scope, &aggregated, settings);
+    let mut stored_bytes: usize = aggregated.iter().map(|(_, role)| role.size()).sum();
+
     let (mut batch, mut revocations) = (task.batch(), task.batch());
     let (mut total, mut waits) = (None, false);
     for (key, object) in aggregated {
         if batch.is_full() || revocations.is_full() {
             break;
         }
-        let role = &roles[key.name()];
-        let Some(rules) = rules(role, &roles) else { continue };
-        let kept = without_revoked(role, &rules);
-        let mut changed = with_rules(role, rules, now.wall_ms);
-        let whole = draft(&changed);
-        if !(is_short && kept.is_some()) && fits(state, &settings.budgets, &mut total, key, &whole) {
+        let Some(desired) = roles.desired(key.name()) else { continue };
+        let kept = roles.without_revoked(key.name(), &desired);
+        let with = |rules: &[RuleId]| draft(&with_rules(&parse(&object.bytes()), roles.values(rules), now.wall_ms));
+
+        let may_grow = stored_bytes < AGGREGATED_BYTES_MAX && !(is_short && kept.is_some());
+        let whole = may_grow.then(|| with(&desired));
+        let rules = if let Some(whole) = whole.filter(|whole| fits(state, &settings.budgets, &mut total, key, whole)) {
+            stored_bytes = stored_bytes - object.size() + whole.bytes.len();
             batch.replace(key, object, whole);
+            desired
         } else {
             waits = true;
             let Some(kept) = kept else { continue };
-            changed = with_rules(role, kept, now.wall_ms);
-            revocations.replace(key, object, draft(&changed));
-        }
+            revocations.replace(key, object, with(&kept));
+            kept
+        };
         // Later roles see this update. Otherwise two roles that aggregate each other would swap rules forever.
-        roles.insert(key.name().to_owned(), changed);
+        roles.set(key.name(), rules);
     }
+
     if !revocations.is_empty() {
         Step::Submit(revocations.into_txn(now.wall_ms))
     } else if !batch.is_empty() {
@@ -160,6 +153,34 @@ pub(crate) fn step(
     } else {
         Step::Gone
     }
+}
+
+/// The aggregated roles, those that they select, and the defaults with what stored roles add to them.
+fn participants(state: &State, scope: &Scope, aggregated: &[(&Key, &Arc<Object>)], settings: &Settings) -> Roles {
+    let mut roles = Roles::default();
+    for (key, object) in aggregated {
+        roles.add(key.name(), &parse(&object.bytes()));
+    }
+
+    let defaults = default_roles(settings);
+    let all: Vec<Selector> = roles.selectors().cloned().chain(defaults.iter().flat_map(selectors)).collect();
+    let replaceable: BTreeSet<&str> = defaults.iter().map(metadata::name).collect();
+    for (key, object) in state.list(scope, None) {
+        if !roles.has(key.name()) && (replaceable.contains(key.name()) || is_selected(object, &all)) {
+            roles.add(key.name(), &parse(&object.bytes()));
+        }
+    }
+
+    for role in &defaults {
+        let name = metadata::name(role);
+        if !roles.has(name) {
+            roles.add(name, role);
+            if let Some(rules) = roles.desired(name) {
+                roles.set(name, rules);
+            }
+        }
+    }
+    roles
 }
 
 /// Whether a role fits the budgets together with the `total` demand of the roles before it. If so, it joins the total.
@@ -174,46 +195,6 @@ fn fits(state: &State, defaults: &Limits, total: &mut Option<Demand>, key: &Key,
         *total = Some(demand);
     }
     has_room
-}
-
-/// The role's present rules that are among the desired ones. `None` if all are.
-fn without_revoked(role: &Value, desired: &[Value]) -> Option<Vec<Value>> {
-    let has = role["rules"].as_array().filter(|has| !has.is_empty())?;
-    let desired: BTreeSet<String> = desired.iter().map(Value::to_string).collect();
-    let kept: Vec<Value> = has.iter().map(written).filter(|rule| desired.contains(&rule.to_string())).collect();
-    (kept.len() < has.len()).then_some(kept)
-}
-
-/// The desired rules of a role. `None` if it is not aggregated, already has them, has an invalid selector, or would
-/// become too large.
-fn rules(role: &Value, all: &BTreeMap<String, Value>) -> Option<Vec<Value>> {
-    let selectors = role["aggregationRule"]["clusterRoleSelectors"].as_array();
-    role["aggregationRule"].as_object()?;
-    let (mut rules, mut known, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
-    for selector in selectors.into_iter().flatten() {
-        let selector = Selector::from_object(selector, "").ok()?;
-        for (name, other) in all {
-            if name == metadata::name(role) || !selector.matches_with(|key| metadata::label(other, key)) {
-                continue;
-            }
-            for rule in other["rules"].as_array().into_iter().flatten() {
-                let rule = written(rule);
-                let text = rule.to_string();
-                if known.contains(&text) {
-                    continue;
-                }
-                bytes += text.len();
-                if bytes > RULES_BYTES_MAX {
-                    tracing::warn!(role = metadata::name(role), "the rules of an aggregated role are too large");
-                    return None;
-                }
-                known.insert(text);
-                rules.push(rule);
-            }
-        }
-    }
-    let has: Vec<Value> = role["rules"].as_array().into_iter().flatten().map(written).collect();
-    (has != rules).then_some(rules)
 }
 
 /// The role with other rules, applied as upstream's controller applies them.
@@ -234,18 +215,6 @@ fn with_rules(role: &Value, rules: Vec<Value>, wall_ms: u64) -> Value {
         fields.insert("rules".to_owned(), rules.into());
     }
     changed
-}
-
-/// A rule with its fields in one order, without those that are empty.
-fn written(rule: &Value) -> Value {
-    let mut fields = Map::new();
-    for field in RULE_FIELDS {
-        let list = rule[field].as_array().cloned().unwrap_or_default();
-        if field == "verbs" || !list.is_empty() {
-            fields.insert(field.to_owned(), list.into());
-        }
-    }
-    fields.into()
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use hanse_store::txn::{Operation, Outcome, Txn};
 use hanse_store::watch_hub::WatchHub;
 use serde_json::{Value, json};
 
-use super::{Aggregations, CLUSTER_ROLES};
+use super::{AGGREGATED_BYTES_MAX, Aggregations, CLUSTER_ROLES};
 use crate::rig_test::{Group, cluster, key, object, workspace};
 use crate::run::Controllers;
 use crate::settings::Settings;
@@ -238,6 +238,23 @@ async fn a_low_disk_holds_back_no_revocation() {
     assert!(controllers.reconcile().await.is_ok());
     assert_eq!(rules(&group, "made"), json!([kept]));
     assert!(controllers.reconcile().await.is_ok(), "the refused addition must not pause the other items");
+}
+
+#[test]
+fn the_copies_of_a_large_role_end_at_a_limit_and_still_lose_its_rules() {
+    let mut group = Group::new();
+    let names = Vec::from_iter((0..30).map(|number| format!("made-{number:02}")));
+    for name in &names {
+        group.put(&role_key(name), &made_of(name, &["a"]));
+    }
+    group.put(&role_key("large"), &role("large", "a", &[rule("get", &"x".repeat(900_000))]));
+    group.settle();
+    let filled = |group: &Group| names.iter().filter(|name| !rules(group, name)[0].is_null()).count();
+    assert_eq!(filled(&group), AGGREGATED_BYTES_MAX.div_ceil(900_000));
+
+    group.delete(&role_key("large"));
+    group.settle();
+    assert_eq!(filled(&group), 0);
 }
 
 #[test]
