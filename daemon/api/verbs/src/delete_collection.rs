@@ -21,6 +21,9 @@ use hanse_api_http::query::ListOptions;
 use hanse_api_http::response;
 use hanse_api_http::status::ApiError;
 
+/// A transaction ends with the object that reaches this size.
+const BATCH_BYTES: usize = 1 << 20;
+
 /// Deletes the objects and responds with their list.
 pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
     let form = ResponseFormat::of(call)?;
@@ -36,13 +39,28 @@ pub(crate) async fn delete_collection(call: &Call<'_>, body: Bytes) -> Result<Re
         // Each object passes admission separately, in a dry run too. Each user needs a record of the removal.
         delete_each(call, &page.objects, &delete_options, &mut warnings).await?;
     } else {
-        for batch in page.objects.chunks(DELETE_BATCH_MAX) {
+        let mut rest = page.objects.as_slice();
+        while !rest.is_empty() {
+            let (batch, later) = rest.split_at(batch_length(rest));
             delete_batch(call, batch, &delete_options).await?;
+            rest = later;
         }
     }
 
     response::warn(&mut response, &warnings);
     Ok(response)
+}
+
+/// The number of objects for the next transaction. It holds each object that has finalizers, and the others' events
+/// have them, even if all share their text in the state.
+fn batch_length(objects: &[(Key, Arc<Object>)]) -> usize {
+    let mut bytes = 0;
+    let has_room = |(_, object): &&(Key, Arc<Object>)| {
+        let is_full = bytes >= BATCH_BYTES;
+        bytes += object.size();
+        !is_full
+    };
+    objects.iter().take(DELETE_BATCH_MAX).take_while(has_room).count()
 }
 
 /// Deletes the objects one by one, and stops at the first error.

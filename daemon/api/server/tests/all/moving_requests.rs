@@ -258,6 +258,22 @@ async fn a_commit_just_before_the_departure_is_not_repeated_nor_is_an_unknown_on
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deletecollection_of_large_objects_takes_a_transaction_for_each_mebibyte() {
+    let all = three().await;
+    let (eu, us) = (&all[0], &all[1]);
+    for index in 0..3 {
+        let mut large = map(&format!("m{index}"), &json!({"doomed": "yes"}));
+        large["data"] = json!({"text": "a".repeat(600_000)});
+        eu.post(&maps(""), &large).await.expect(201);
+    }
+    let moving = Move::begin(eu, us, ACME).await;
+    let leave = moving.step(us, Step::Leave);
+    *eu.gate.afterwards.lock().unwrap() = Some(Box::new(move |home| drop(apply(home, vec![leave.clone()]))));
+    let rest = moving.opened_during(eu.delete(&maps("?labelSelector=doomed"))).await.expect(200);
+    assert_eq!(rest["items"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletecollection_deletes_the_rest_at_the_new_home() {
     let all = three().await;
     let (eu, us) = (&all[0], &all[1]);
