@@ -28,6 +28,8 @@ use hanse_api_http::status::ApiError;
 pub(crate) struct RequestInfo {
     /// Whether the request came on a reserved connection.
     pub(crate) is_reserved: bool,
+    /// Whether its connection carries no other request meanwhile.
+    pub(crate) is_http1: bool,
     pub(crate) counted: RequestLabels,
     /// `None` if kube-apiserver's metrics leave the request out, or its home counts it.
     pub(crate) labels: Option<ApiserverLabels>,
@@ -47,6 +49,7 @@ impl RequestInfo {
     pub(crate) fn new() -> Self {
         Self {
             is_reserved: false,
+            is_http1: false,
             counted: RequestLabels::NONE,
             labels: None,
             user: None,

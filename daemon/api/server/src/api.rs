@@ -210,6 +210,7 @@ impl Api {
         let work = async {
             let mut info = RequestInfo::new();
             info.is_reserved = parts.extensions.get::<ReservedConnection>().is_some();
+            info.is_http1 = version < http::Version::HTTP_2;
             let response = self.serve_client(parts, &target, &mut body, certificate, &mut info).await;
             let (code, took) = (response.status().as_u16(), self.services.clock.monotonic().saturating_sub(begun));
             self.services.metrics.sized(http_body::Body::size_hint(response.body()).exact());
@@ -403,7 +404,7 @@ impl Api {
         if let RouteTarget::Here(located) = permit.target() {
             info.passage.confirm(&**self.services.federation.local(), &authenticated.request, &located.cluster)?;
         }
-        let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target()));
+        let class = sender.as_ref().map(|sender| Class::of(&authenticated, sender, permit.target(), info.is_http1));
         let response = {
             let work = std::pin::pin!(self.perform(authenticated, permit, info));
             match &class {

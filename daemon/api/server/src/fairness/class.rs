@@ -17,6 +17,8 @@ pub(crate) struct Class<'a> {
     /// A request for a single Lease. It never queues behind other kinds of request, even when forwarded.
     pub(super) is_lease: bool,
     pub(super) is_watch: bool,
+    /// Whether it has a connection to itself.
+    pub(super) is_http1: bool,
     /// The memory of its URL and headers beyond the usual.
     pub(super) head_bytes: usize,
 }
@@ -52,7 +54,12 @@ impl<'a> Class<'a> {
             || authenticated.request.is_tunneled()
     }
 
-    pub(crate) fn of(authenticated: &AuthenticatedRequest<'_>, sender: &'a User, place: &RouteTarget) -> Self {
+    pub(crate) fn of(
+        authenticated: &AuthenticatedRequest<'_>,
+        sender: &'a User,
+        place: &RouteTarget,
+        is_http1: bool,
+    ) -> Self {
         let path = if let RequestKind::Resource(path) = &authenticated.request.kind { Some(path) } else { None };
         let verb_on = |group: &str, resource: &str| {
             path.filter(|path| path.group == group && path.resource == resource).map(|path| path.verb)
@@ -74,7 +81,7 @@ impl<'a> Class<'a> {
         let lines = headers.iter().map(|(name, value)| LINE_BYTES + name.as_str().len() + value.len()).sum::<usize>();
         let head_bytes =
             (request.rest.len() + request.raw_query.len() + lines).saturating_sub(USUAL_HEAD_BYTES) * HEAD_COPIES;
-        Self { level, cluster, sender, is_lease, is_watch: request.is_watch(), head_bytes }
+        Self { level, cluster, sender, is_lease, is_watch: request.is_watch(), is_http1, head_bytes }
     }
 
     /// The key of the user's flow. Tenants choose the names of their service accounts and certificates, so a name alone

@@ -27,6 +27,7 @@ async fn send(fairness: &Fairness, who: &str, work_s: u64) -> Result<Response, A
         sender,
         is_lease: level == Level::Lease,
         is_watch: parts[2] == "watch",
+        is_http1: false,
         head_bytes: 0,
     };
     let work = async {
@@ -109,7 +110,15 @@ async fn a_flood_is_paced_only_beside_another_workspace() {
 async fn requests_to_a_mount_count_for_their_bodies_and_while_they_are_open() {
     let (fairness, sender) = (fairness("{}").within(Some(64 << 20)), &User::default());
     let cluster = Some(ClusterId::new("a").unwrap());
-    let class = Class { level: Level::Ordinary, cluster, sender, is_lease: false, is_watch: false, head_bytes: 0 };
+    let class = Class {
+        level: Level::Ordinary,
+        cluster,
+        sender,
+        is_lease: false,
+        is_watch: false,
+        is_http1: false,
+        head_bytes: 0,
+    };
     let open = |body_bytes: usize| {
         let work = async move {
             memory::reserve(body_bytes).map(|()| Response::new(Body::stream(futures_util::stream::pending())))
