@@ -61,11 +61,6 @@ impl std::fmt::Debug for Session {
 }
 
 impl Kube {
-    /// Whether a flag names the kubeconfig or the context.
-    pub(crate) const fn is_chosen(&self) -> bool {
-        self.kubeconfig.is_some() || self.context.is_some()
-    }
-
     /// A client of a context that stands in no file. It forgets the context after a response with 401.
     pub(crate) fn of(context: &Context) -> Self {
         let session = Session { context: Some(context.clone()), reached: Some(context.clone()), ..Session::default() };

@@ -6,10 +6,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hanse_schema::value::items;
 use hanse_usage::{INSTALLED, STATE_DIRECTORY};
 
-use crate::kubeconfig::{Context, Kubeconfig, decoded};
+use crate::kubeconfig::{Context, Kubeconfig, decoded, extension};
 
 /// The files of a daemon, or of `pki`, that can hold the authority of the API.
 const AUTHORITIES: [&str; 2] = ["api-ca.crt", "root.crt"];
@@ -70,7 +69,7 @@ fn belongs(context: &Context, data_dir: &Path) -> bool {
     let (is_installed, directories) = (data_dir == Path::new(STATE_DIRECTORY), directories(data_dir));
     let server = format!("\"{}\"", context.server().0);
     let is_listed = || texts(&directories, &[CONFIGURATION]).any(|configuration| configuration.contains(&server));
-    if items(&context.cluster["extensions"]).iter().any(|extension| extension["name"] == DRILL) {
+    if !extension(&context.cluster, DRILL).is_null() {
         return is_listed();
     }
     let Ok(Some(bundle)) = decoded(&context.cluster, "certificate-authority-data") else { return is_listed() };

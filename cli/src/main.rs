@@ -124,7 +124,8 @@ impl Arguments {
         if is_found && !is_given {
             arguments.conflict = local_federation::conflict(&arguments.data_dir);
         }
-        arguments.is_socket_typed = (is_typed("data_dir") || is_typed("socket")) && !names_kubeconfig(&matches);
+        let typed = remote::Typed::of(&matches);
+        arguments.is_socket_typed = typed.socket && !typed.kubeconfig;
         let is_local = is_given || (is_found && arguments.conflict.is_none());
         arguments.remote = remote::Remote::chosen(&matches, is_local).map_err(|error| error.format(&mut command))?;
         Ok(arguments)
@@ -140,12 +141,6 @@ impl Arguments {
         let refusal = is_ignored.then(|| local_federation::ignored(&self.data_dir)).flatten();
         refusal.map_or(Ok(()), |why| Err(ClientError::Refused(why)))
     }
-}
-
-/// Whether a subcommand of any depth has `--kubeconfig` or `--context`.
-fn names_kubeconfig(matches: &clap::ArgMatches) -> bool {
-    let mut levels = std::iter::successors(Some(matches), |level| Some(level.subcommand()?.1));
-    levels.any(|level| level.ids().any(|id| id == "kubeconfig" || id == "context"))
 }
 
 #[derive(Debug, Subcommand)]
@@ -376,7 +371,7 @@ fn run(arguments: &Arguments) -> Result<End, ClientError> {
         Command::Ws(ws) => show(&ws.run(as_json)?)?,
         Command::Kubeconfig(command) => show(&command.run(as_json)?)?,
         Command::Grant(grant) => show(&grant.grant(as_json)?)?,
-        Command::Revoke(revoke) => show(&revoke.run(&client, arguments.is_socket_typed, as_json)?)?,
+        Command::Revoke(revoke) => show(&revoke.run(&client, as_json)?)?,
         Command::WhoCan(question) => show(&question.run(form)?)?,
         Command::Top(top) => show(&top.run(form)?)?,
         Command::Console(console) => console.run()?,

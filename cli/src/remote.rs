@@ -24,6 +24,31 @@ pub(crate) struct Remote {
     daemon: Option<String>,
 }
 
+/// The ways to a federation that a command line names itself.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Typed {
+    /// `--socket` or `--data-dir`.
+    pub(crate) socket: bool,
+    /// `--kubeconfig` or `--context`.
+    pub(crate) kubeconfig: bool,
+}
+
+impl Typed {
+    pub(crate) fn of(matches: &ArgMatches) -> Self {
+        let has = |names: [&str; 2]| {
+            let mut levels = std::iter::successors(Some(matches), |level| Some(level.subcommand()?.1));
+            levels.any(|level| {
+                // A level also has the values of its subcommands' global flags, but cannot be asked for their source.
+                let mut named = level.ids().map(clap::Id::as_str).filter(|id| names.contains(id));
+                named.any(|id| {
+                    level.try_contains_id(id).is_ok() && level.value_source(id) == Some(ValueSource::CommandLine)
+                })
+            })
+        };
+        Self { socket: has(["socket", "data_dir"]), kubeconfig: has(["kubeconfig", "context"]) }
+    }
+}
+
 /// Adds `--kubeconfig` and `--context` to each of [`COMMANDS`].
 pub(crate) fn with_flags(command: Command) -> Command {
     if !COMMANDS.contains(&command.get_name()) {
@@ -37,21 +62,20 @@ impl Remote {
     /// Chooses the API if a flag asks for it, or if there is a kubeconfig and nothing local. A local directory counts
     /// also while its daemons are stopped: a command for them must not reach another federation.
     pub(crate) fn chosen(matches: &ArgMatches, is_local: bool) -> Result<Option<Self>, clap::Error> {
-        let Some((_, own)) = matches.subcommand().filter(|(name, _)| COMMANDS.contains(name)) else { return Ok(None) };
-        let is_typed = |matches: &ArgMatches, names: [&str; 2]| {
-            names.iter().any(|name| matches.value_source(name) == Some(ValueSource::CommandLine))
+        let typed = Typed::of(matches);
+        let (own, is_local) = match matches.subcommand() {
+            Some((name, own)) if COMMANDS.contains(&name) => (own, is_local),
+            // It follows the kubeconfig, as `revoke` does for one grant.
+            Some(("revoke", own)) if own.get_flag("all") => (own, typed.socket),
+            _ => return Ok(None),
         };
-        let (kube, is_asked) = (Kube::from_arg_matches(own)?, is_typed(own, ["kubeconfig", "context"]));
-        if is_asked && is_typed(matches, ["socket", "data_dir"]) {
+
+        let kube = Kube::from_arg_matches(own)?;
+        if typed.kubeconfig && typed.socket {
             let why = "--kubeconfig and --context cannot be used with --socket or --data-dir";
             return Err(clap::Error::raw(ErrorKind::ArgumentConflict, why));
         }
-        Ok((is_asked || !is_local && kube.context().is_ok()).then_some(Self { kube, daemon: None }))
-    }
-
-    /// A client for the kubeconfig's context.
-    pub(crate) const fn new(kube: Kube) -> Self {
-        Self { kube, daemon: None }
+        Ok((typed.kubeconfig || !is_local && kube.context().is_ok()).then_some(Self { kube, daemon: None }))
     }
 
     /// Sends a request, and returns the response. Unless a region was chosen, another one replaces a silent one.

@@ -9,7 +9,6 @@ use crate::holdings::{Holding, Holdings};
 use crate::kube::Kube;
 use crate::output;
 use crate::people::known;
-use crate::remote::Remote;
 use crate::table::render;
 
 #[derive(Debug, Args)]
@@ -33,8 +32,8 @@ pub(crate) struct Revoke {
 }
 
 impl Revoke {
-    /// `local` is asked for `--all` if its socket was typed, or if there is no kubeconfig.
-    pub(crate) fn run(&self, local: &Client, is_socket_typed: bool, as_json: bool) -> Result<String, ClientError> {
+    /// Only `--all` asks the client.
+    pub(crate) fn run(&self, client: &Client, as_json: bool) -> Result<String, ClientError> {
         let Self { subject, role, workspace, namespace, kube, .. } = self;
         if let Some(role) = role {
             return Grant::new(kube, subject.clone(), role.clone(), workspace.clone())
@@ -46,11 +45,6 @@ impl Revoke {
             return Err(ClientError::Refused(reason.to_owned()));
         }
 
-        let client = match kube.context() {
-            Err(error) if kube.is_chosen() => return Err(error),
-            Ok(_) if !is_socket_typed => local.clone().or_remote(Some(Remote::new(kube.clone()))),
-            Ok(_) | Err(_) => local.clone(),
-        };
         let response = known(client.ask(&json!({"request": "revoke-all", "subject": subject})))?;
         let ended: Holdings = client::read(&response)?;
         let text = if as_json { format!("{response:#}\n") } else { describe(subject, &ended) };
