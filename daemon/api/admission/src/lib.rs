@@ -21,6 +21,7 @@
 //! Compiled policies and webhook configurations are cached by the key and revision of their objects (`compiled`).
 
 mod activation;
+mod agent_rules;
 mod attributes;
 mod authorizer;
 pub mod budget;

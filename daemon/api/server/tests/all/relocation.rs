@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use crate::fixture::{MAPS, Region, apply, regions, synchronize};
 use crate::tenants::{ACME, WORKSPACES, named, publish, tenants};
 
-const MOUNT_API: &str = "/apis/mounts.hanse.dev/v1alpha1";
+pub(crate) const MOUNT_API: &str = "/apis/mounts.hanse.dev/v1alpha1";
 /// The SHA-256 of `secret`.
 const TOKEN_HASH: &str = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b";
 

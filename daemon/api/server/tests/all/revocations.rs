@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::fixture::{MAPS, Region, synchronize};
 use crate::lineages::{backup, compare, restore};
 use crate::people::{DAY_MS, OPEN, PATH, add, remove, user, world};
+use crate::relocation::MOUNT_API;
 use crate::tenants::{GLOBEX, RBAC, WORKSPACES, binding, named, publish};
 
 async fn rotate(region: &Region, name: &str, secret: u8) -> Result<String, String> {
@@ -21,6 +22,31 @@ async fn rotate(region: &Region, name: &str, secret: u8) -> Result<String, Strin
 
 fn lines(ended: &Holdings) -> Vec<String> {
     ended.holdings.iter().map(|holding| format!("{} {}", holding.workspace, holding.object)).collect()
+}
+
+#[tokio::test]
+async fn no_old_manifest_brings_the_invitation_or_the_key_of_an_agent_back() {
+    let all = world().await;
+    let (us, agents) = (&all[1], format!("{GLOBEX}{MOUNT_API}/clusteragents"));
+    let path = format!("{agents}/bastion");
+    let invitation = |digit: &str| json!({"tokenHash": digit.repeat(64), "tokenExpires": "2099-01-01T00:00:00Z"});
+    let mut agent = json!({"metadata": {"name": "bastion"}, "spec": invitation("a")});
+    (agent["spec"]["owner"], agent["spec"]["regions"]) = ("alice".into(), json!(["us"]));
+    let stored = us.post(&agents, &agent).await.expect(201);
+    let mut manifest = json!({
+        "metadata": {"name": "bastion", "annotations": stored["metadata"]["annotations"]}, "spec": stored["spec"],
+    });
+    us.merge(&path, &manifest).await.expect(200);
+
+    us.merge(&path, &json!({"spec": invitation("b")})).await.expect(200);
+    assert!(us.merge(&path, &manifest).await.failure(422).contains("this invitation was ended"));
+    us.delete(&path).await.expect(200);
+    assert!(us.post(&agents, &manifest).await.failure(422).contains("this invitation was ended"));
+
+    manifest["spec"] = json!({"owner": "alice", "regions": ["us"]});
+    us.post(&agents, &manifest).await.expect(201);
+    let joined = json!({"status": {"keyHash": "c".repeat(64)}});
+    assert!(us.merge(&format!("{path}/status"), &joined).await.failure(422).contains("only an agent that joins"));
 }
 
 #[tokio::test]
