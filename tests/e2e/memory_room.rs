@@ -74,6 +74,30 @@ fn updates_that_end_the_sharing_of_text_are_refused_in_time() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: writes some 200 MB"]
+fn a_daemon_whose_state_has_outgrown_its_memory_starts_and_recovers_by_deletions() -> Result<()> {
+    let mut federation = Federation::up("eu", 1)?;
+    runtime()?.block_on(async {
+        let eu = federation.client("eu-1")?;
+        eu.post(WORKSPACES, &workspace("bob", None)).await?.ok()?;
+        for number in 0..200 {
+            eu.post(MAPS, &configmap(&format!("c{number}"), &noise(number, LARGE))).await?.ok()?;
+        }
+
+        let eu = reconfigure(&mut federation, "eu-1", memory_mb(256)).await?;
+        let refused = eu.post(MAPS, &configmap("more", &noise(200, LARGE))).await?;
+        ensure!(refused.status.as_u16() == 507, "{}", refused.status);
+        for number in 0..200 {
+            eu.delete(&format!("{MAPS}/c{number}")).await?.ok()?;
+        }
+        until("there is room again", async || {
+            Ok(eu.post(MAPS, &configmap("more", &noise(200, LARGE))).await?.status.is_success())
+        })
+        .await
+    })
+}
+
+#[test]
 #[ignore = "slow: fills the memory of a daemon"]
 fn a_tenant_who_fills_another_region_with_workspaces_closes_it_for_nobody_else() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
@@ -90,6 +114,29 @@ fn a_tenant_who_fills_another_region_with_workspaces_closes_it_for_nobody_else()
             us.post(WORKSPACES, &workspace(&format!("new-{region}"), Some(region))).await?.ok()?;
         }
         Ok(())
+    })
+}
+
+#[test]
+#[ignore = "slow: fills the memory of a daemon"]
+fn no_tenant_grows_the_tree_beyond_what_a_region_that_is_away_can_hold() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    runtime()?.block_on(async {
+        let eu = federation.client("eu-1")?;
+        reconfigure(&mut federation, "us-1", memory_mb(256)).await?;
+        eu.post(WORKSPACES, &workspace("bob", Some("eu"))).await?.ok()?;
+        let knows_limit = |shard: &Value| shard.to_string().contains(&(256 << 20).to_string());
+        eventually("eu knows the limit", &eu, "/clusters/root/apis/core.kcp.io/v1alpha1/shards/us", knows_limit)
+            .await?;
+        federation.kill("us-1")?;
+
+        until_refused(150, async |number| {
+            let mut child = workspace(&format!("w{number}"), Some("eu"));
+            child["metadata"]["annotations"]["a"] = noise(number, 240_000).into();
+            eu.post(CHILDREN, &child).await
+        })
+        .await?;
+        eu.post(WORKSPACES, &workspace("other", Some("eu"))).await?.ok().map(drop)
     })
 }
 

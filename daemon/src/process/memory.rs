@@ -51,6 +51,11 @@ pub(crate) struct Reading {
     pub(crate) is_critical: bool,
 }
 
+/// The reserve of a daemon with this limit whose state has so many bytes; `None` if its memory is ample.
+pub(crate) fn reserve_at(state_bytes: u64, limit: u64) -> Option<u64> {
+    (state_bytes >= limit / 100 * LOW_PERCENT).then_some(limit / 100 * RESERVE_PERCENT)
+}
+
 impl Reading {
     /// The reading that follows this one, when the daemon uses `used` bytes and could have `capacity`.
     fn next(self, used: u64, estimate: u64, capacity: u64) -> Self {

@@ -80,6 +80,7 @@ impl Bootstrap {
             encrypts: self.config.encryption_keys.is_some(),
             audits: self.config.audit.is_some(),
             has_oidc: self.config.api.authentication_config.is_some(),
+            memory_limit: self.home.memory().limit,
             ..Settings::new(&self.config.workspaces, &format!("{:?}", self.config.egress))
         });
         BootstrapReconciler { bootstrap: Arc::clone(self), is_established: false, objects }

@@ -11,10 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use hanse_api_kinds::shard::{self, SHARDS};
 use hanse_api_publication::copy;
+use hanse_api_workspace::handover::profile::Settings;
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, LogIndex, Revision};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
-use hanse_store::growth::charge::{Charge, estimated_memory};
+use hanse_store::growth::charge::{Charge, estimated_memory, tree_memory};
 use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim};
 use hanse_store::growth::shortage::{self, MemoryShortage};
 use hanse_store::home::{Home, Memory, MemoryLevel};
@@ -25,7 +26,7 @@ use hanse_store::watch_hub::WatchHub;
 use hanse_store::workspace::WORKSPACES;
 use tokio::sync::watch;
 
-use crate::process::memory::{Gauge, Reading};
+use crate::process::memory::{Gauge, Reading, reserve_at};
 use crate::replica::home::StoreMachine;
 
 /// The bytes of applied commands between two measurements.
@@ -36,7 +37,7 @@ const HISTORY_SHARE: u64 = 128;
 const CONFIRM_EVERY_MS: u64 = 60_000;
 /// The other members delete a record of this age: its daemon is down.
 const RECORD_AGE_MS_MAX: u64 = 5 * CONFIRM_EVERY_MS;
-/// A region whose publications have not been confirmed for this long is away, and limits nobody.
+/// A region whose publications have not been confirmed for this long is away, and its last word limits nobody.
 const COPY_AGE_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// Admits this daemon's proposals.
@@ -127,14 +128,15 @@ impl MemoryGuard {
     }
 }
 
-/// The smallest reserve of the other regions that are in contact, and that region's name.
+/// The smallest reserve of the other regions, and that region's name. A region that is away or behind cannot tell of its
+/// shortage, and must still hold the tree when it has caught up. So it is short once the tree alone would make it so.
 fn tightest_region(state: &State, now_ms: u64) -> Option<(u64, String)> {
-    let removed = state.membership().removed_regions();
-    let short = copy::groups(state).into_iter().filter_map(|group| {
-        let reserve = shard::memory_reserve(state, group.as_str())?;
-        let is_present = copy::age(state, &group, now_ms)? < COPY_AGE_MAX
-            && !removed.iter().any(|region| region.as_str() == group.as_str());
-        is_present.then(|| (reserve, group.to_string()))
+    let tree_bytes = tree_memory(state);
+    let short = copy::groups(state).into_iter().filter(|group| !state.is_removed(group)).filter_map(|group| {
+        let is_present = copy::age(state, &group, now_ms).is_some_and(|age| age < COPY_AGE_MAX);
+        let told = shard::memory_reserve(state, group.as_str()).filter(|_| is_present);
+        let foreseen = || reserve_at(tree_bytes, Settings::of(state, &group)?.memory_limit?);
+        Some((told.or_else(foreseen)?, group.to_string()))
     });
     short.min()
 }
@@ -203,7 +205,7 @@ impl Machine for GuardedMachine {
             self.guard.gauge.set_promised(self.store.0.state().promised_memory());
         }
         let changes = [shortage::RESOURCE, SHARDS].map(|resource| self.store.0.state().newest_change(resource));
-        if self.seen.replace((reserve, changes)) != Some((reserve, changes)) {
+        if self.seen.replace((reserve, changes)) != Some((reserve, changes)) || self.unmeasured_bytes == 0 {
             self.guard.update();
         }
     }

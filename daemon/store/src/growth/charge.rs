@@ -19,6 +19,9 @@ use crate::workspace::WORKSPACES;
 
 /// The memory of a workspace besides its objects, its Workspace object and its row's content.
 const WORKSPACE_BYTES: i64 = 1536;
+/// The memory of an ordinary workspace in another region, and the JSON up to which a Workspace is ordinary.
+const FOREIGN_WORKSPACE_BYTES: u64 = 2_400;
+const ORDINARY_WORKSPACE_JSON_BYTES: u64 = 2_048;
 /// A row is held three times at most: a document's log grows to twice its rows, and is then rewritten beside the old one.
 const ROW_COPIES: i64 = 3;
 /// A bound definition is also held compiled, which takes about twice its JSON.
@@ -188,6 +191,22 @@ pub fn estimated_memory(state: &State) -> u64 {
 pub fn estimated(used: Use) -> u64 {
     let rows = used.derived * ROW_COPIES.cast_unsigned() + used.workspaces * WORKSPACE_BYTES.cast_unsigned();
     rows + used.bytes + used.objects * OBJECT_BYTES
+}
+
+/// Estimates the memory of so many objects with so much JSON in a region that shares no text with them.
+#[must_use]
+pub fn arriving(objects: u64, bytes: u64) -> u64 {
+    // Large objects take a tenth more for their chunks.
+    estimated(Use { objects, bytes, ..Use::default() }) + bytes / 10
+}
+
+/// Estimates the memory that the tree takes in every region.
+#[must_use]
+pub fn tree_memory(state: &State) -> u64 {
+    let Use { workspaces, derived, .. } =
+        ClusterId::new(ROOT).map(|root| state.tally().subtree(&root)).unwrap_or_default();
+    let large = derived.saturating_sub(workspaces * ORDINARY_WORKSPACE_JSON_BYTES);
+    workspaces * FOREIGN_WORKSPACE_BYTES + large * (ROW_COPIES.cast_unsigned() + 1)
 }
 
 fn signed(bytes: usize) -> i64 {

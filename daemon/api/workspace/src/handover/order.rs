@@ -60,10 +60,11 @@ pub async fn order(services: &Services, id: &ClusterId, to: &GroupId, dry_run: b
         return Err(conflict(&state, id, "it is initializing: try again when it is Ready".to_owned()));
     }
     expect_room(&state, id, target)?;
-    expect_selected(&state, id, &workspace, target)?;
     if let Some(why) = room::lack(&*services.federation, &state, id, to).await {
         return Err(ApiError::forbidden(subject(&state, id), why));
     }
+    // Last, because a client unpins the workspace if only this is in the way.
+    expect_selected(&state, id, &workspace, target)?;
     if !dry_run {
         let offer = Handover { id: id.clone(), epoch: cluster.epoch, peer: to.clone(), step: Step::Offer };
         match home.submit(offer.txn(services.clock.wall_ms())).await? {

@@ -35,6 +35,9 @@ pub struct Settings {
     pub bytes_max: u64,
     /// Its default budgets; `None` for a version without budgets.
     pub budgets: Option<Limits>,
+    /// Its limit of memory in bytes, if it knows one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_limit: Option<u64>,
 }
 
 impl Settings {
@@ -53,7 +56,8 @@ impl Settings {
     }
 
     /// The settings on a region's Shard.
-    pub(super) fn of(state: &State, group: &GroupId) -> Option<Self> {
+    #[must_use]
+    pub fn of(state: &State, group: &GroupId) -> Option<Self> {
         serde_json::from_str(metadata::annotation(&shard::get(state, group.as_str())?, SETTINGS)?).ok()
     }
 

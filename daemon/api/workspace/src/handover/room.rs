@@ -3,7 +3,7 @@
 use hanse_api_http::federation::{DaemonRoom, Federation};
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_store::budget::tally::Use;
-use hanse_store::growth::charge::estimated;
+use hanse_store::growth::charge::arriving;
 use hanse_store::state::State;
 use hanse_store::transit::Phase;
 
@@ -32,8 +32,7 @@ pub(super) async fn lack(federation: &dyn Federation, state: &State, id: &Cluste
 /// The memory of a workspace's objects. The target holds the Workspaces of its children already.
 fn memory(state: &State, id: &ClusterId) -> u64 {
     let Use { objects, bytes, .. } = state.tally().own(id);
-    // Large objects take a tenth more for their chunks.
-    estimated(Use { objects, bytes, ..Use::default() }) + bytes / 10
+    arriving(objects, bytes)
 }
 
 fn lack_in(room: &DaemonRoom, needed: u64) -> Option<String> {
