@@ -89,6 +89,13 @@ pub(crate) struct RegionStatus {
     pub(crate) standbys: Vec<Standby>,
 }
 
+impl RegionStatus {
+    /// The daemon with the newest state, among those that have told theirs.
+    pub(crate) fn newest(&self) -> Option<&DaemonStatus> {
+        self.daemons.iter().filter(|daemon| daemon.tree.is_some()).max_by_key(|daemon| daemon.applied)
+    }
+}
+
 /// A daemon outside the site that has the most voters of its region.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Standby {

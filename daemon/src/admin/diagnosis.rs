@@ -211,9 +211,8 @@ impl Findings {
     }
 
     fn parcels(&mut self, region: &RegionStatus) {
-        let trees = region.daemons.iter().filter_map(|daemon| Some((daemon.applied, daemon.tree.as_ref()?)));
-        let (newest, name) = (trees.max_by_key(|(applied, _)| *applied), &region.region);
-        for id in newest.iter().flat_map(|(_, tree)| &tree.parcels) {
+        let name = &region.region;
+        for id in region.newest().iter().flat_map(|daemon| &daemon.tree).flat_map(|tree| &tree.parcels) {
             self.warning(
                 format!("region {name}"),
                 format!(
@@ -408,7 +407,7 @@ impl Findings {
     /// Checks the region's copies of other regions' publications, on the daemon with the highest applied index: a
     /// region with full disks may have no leader.
     fn copies(&mut self, region: &RegionStatus, regions: &[RegionStatus]) {
-        let newest = region.daemons.iter().filter(|daemon| daemon.tree.is_some()).max_by_key(|daemon| daemon.applied);
+        let newest = region.newest();
         for copy in newest.iter().flat_map(|daemon| &daemon.tree).flat_map(|tree| &tree.copies) {
             let about = format!("region {}", region.region);
             let its = format!("its copy of the access rules of region {}", copy.group);
@@ -446,7 +445,8 @@ impl Findings {
             self.warning(
                 format!("region {}", region.region),
                 format!("it ignores {rows} rows of region {group} that claim the ids of other regions' workspaces"),
-                "that region is broken or compromised: compare `hanse tree -o wide` of all regions, and look at its machines",
+                "if that region was removed, and a restore has undone that, remove it again; otherwise it is broken or \
+                 compromised: compare `hanse tree -o wide` of all regions, and look at its machines",
             );
         }
         for lag in &tree.lag {

@@ -14,7 +14,7 @@ pub(super) fn findings(regions: &[RegionStatus], now_ms: u64) -> Vec<Finding> {
     let mut displacements: BTreeMap<&str, &Displacement> = BTreeMap::new();
 
     for region in regions {
-        let Some(newest) = region.daemons.iter().max_by_key(|daemon| (daemon.term, daemon.applied)) else { continue };
+        let Some(newest) = region.newest() else { continue };
         if newest.recovery.is_drill {
             found.push(Finding {
                 severity: Severity::Warning,

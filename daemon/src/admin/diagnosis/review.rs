@@ -4,8 +4,7 @@ use crate::status::{Excerpt, Finding, RegionStatus, Severity};
 
 /// The findings of the daemon with the newest state.
 pub(super) fn findings(region: &RegionStatus) -> Vec<Finding> {
-    let newest = region.daemons.iter().filter(|daemon| daemon.reachable).max_by_key(|daemon| daemon.applied);
-    let Some(review) = newest.and_then(|daemon| daemon.review.as_ref()) else { return Vec::new() };
+    let Some(review) = region.newest().and_then(|daemon| daemon.review.as_ref()) else { return Vec::new() };
     let name = &region.region;
     let confirm = format!("read `hanse review --region {name}`, and then end it with --confirm");
 

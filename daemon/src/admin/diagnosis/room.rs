@@ -10,8 +10,7 @@ const TOMBSTONES_DIVISOR: u64 = 32;
 
 /// The findings of the region's daemon with the newest state.
 pub(super) fn findings(region: &RegionStatus) -> Vec<Finding> {
-    let newest = region.daemons.iter().filter(|daemon| daemon.tree.is_some()).max_by_key(|daemon| daemon.applied);
-    let Some((daemon, tree)) = newest.and_then(|daemon| Some((daemon, daemon.tree.as_ref()?))) else {
+    let Some((daemon, tree)) = region.newest().and_then(|daemon| Some((daemon, daemon.tree.as_ref()?))) else {
         return Vec::new();
     };
     let mut found: Vec<(String, String)> = tree.moves.iter().filter_map(waiting_for_room).collect();
