@@ -78,8 +78,8 @@ const API: &str = "hanse-api";
 const API_LAYERS: &[&str] = &[
     "hanse-api-server",
     "hanse-api-workspace",
-    "hanse-api-revocation",
     "hanse-api-verbs",
+    "hanse-api-revocation",
     "hanse-api-admission",
     "hanse-api-export",
     "hanse-api-context",

@@ -4,7 +4,7 @@ pub(crate) mod issuer;
 pub(crate) mod lost;
 pub(crate) mod user;
 
-use hanse_schema::time::{Moment, Precision};
+use hanse_schema::time::unix_ms;
 use hanse_schema::value::{items, text};
 use serde_json::{Value, json};
 
@@ -72,10 +72,6 @@ pub(crate) fn known(response: Result<Value, ClientError>) -> Result<Value, Clien
 }
 
 /// The milliseconds since 1970 of a time in an object.
-fn unix_ms(time: &Value) -> Option<u64> {
-    u64::try_from(Moment::parse(time.as_str()?, Precision::Seconds).ok()?.unix_ms()).ok()
-}
-
 fn age_of(object: &Value, now_ms: u64) -> String {
     unix_ms(&object["metadata"]["creationTimestamp"]).map(|ms| age(now_ms.saturating_sub(ms))).unwrap_or_default()
 }

@@ -197,6 +197,50 @@ async fn the_backup_of_a_lost_root_brings_back_no_removed_user_and_no_administra
 
 #[tokio::test]
 #[ignore = "needs kubectl"]
+async fn the_backup_of_a_workspace_revives_no_token_and_no_grant() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        r#"set -e; k() { at us-1 root:$name "$@"; }
+           for name in deleted moved lost; do
+             hanse ws create $name --region us; k create sa ended; k create sa kept; k create secret generic anchor
+             k create token ended >$name.ended; k create token kept >$name.kept
+             k create token kept --bound-object-kind Secret --bound-object-name anchor >$name.bound
+             hanse grant eve edit root:$name; hanse grant ann edit root:$name
+             hanse backup workspace root:$name -q --to $name.backup; k delete secret anchor
+             [ $name != moved ] || hanse ws move root:moved --region eu --unpin
+             k delete sa ended; hanse revoke eve edit root:$name
+           done"#,
+        &[],
+    ))?;
+    // A journal is written in order, so a last entry shows that the other region has all of it.
+    shell.run(&works(
+        r#"set -e; mark() { hanse ws create $1 --region $1; at us-1 root:$1 create rolebinding mark --clusterrole view --user x
+             at us-1 root:$1 patch rolebinding mark -p '{"subjects":[{"kind":"User","name":"mark-of-'$1'"}]}'; await has $2 mark-of-$1; }
+           mark us eu; mark eu us; at eu-1 root delete ws deleted moved
+           hanse restore workspace --from moved.backup --to root:moved --region eu"#,
+        &["in root:moved, ServiceAccount default/ended was deleted; that stays so"],
+    ))?;
+    let empty = works("hansed restore --empty --config $data/us-1/hansed.toml", &[]);
+    lose(&mut federation, &shell, "us-1", &empty).await?;
+
+    shell.run_all(&[
+        works(
+            r#"set -ex; k() { at us-1 root:$name "$@"; }; whoami() { k --token $(cat $name.$1) auth whoami 2>&1 || true; }
+               for name in deleted moved lost; do
+                 hanse restore workspace --from $name.backup --to root:$name --region us; await k --token $(cat $name.kept) auth whoami
+                 whoami ended | grep 'must be logged in'; whoami bound | grep 'must be logged in'
+                 k get secret anchor --as ann; k get secret anchor --as eve 2>&1 | grep Forbidden
+               done"#,
+            &[],
+        ),
+        works("hanse restore workspace --from lost.backup --to root:drill --drill --region us; at us-1 root:drill get sa ended", &[]),
+    ])?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
 async fn a_restore_with_an_old_token_file_revives_no_token_that_was_replaced_by_hand() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let shell = shell(&federation)?;

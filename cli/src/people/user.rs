@@ -7,12 +7,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Subcommand;
 use hanse_schema::people::{self, NAME_RULE, digits};
+use hanse_schema::time::unix_ms;
 use hanse_schema::value::{items, text, texts};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{age_of, say, unix_ms};
+use super::{age_of, say};
 use crate::client::{self, Client, ClientError};
 use crate::holdings::Holdings;
 use crate::kubeconfig::regions::Region;

@@ -28,6 +28,12 @@ impl Precision {
     }
 }
 
+/// Reads a field with a time in whole seconds, as milliseconds since the epoch. `None` unless it has such a time.
+#[must_use]
+pub fn unix_ms(time: &serde_json::Value) -> Option<u64> {
+    Moment::parse(time.as_str()?, Precision::Seconds).ok()?.unix_ms().try_into().ok()
+}
+
 impl Moment {
     /// From milliseconds since the epoch, the unit of the project's clock.
     #[must_use]

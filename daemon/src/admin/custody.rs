@@ -8,10 +8,10 @@ use hanse_store::backup::SavedCluster;
 use hanse_store::format;
 use hanse_store::handover::revival::Revival;
 use hanse_store::handover::{Handover, Step};
-use hanse_store::home::Home;
+use hanse_store::home::{CommitError, Home, commit};
 use hanse_store::state::State;
 use hanse_store::transit::{Phase, Transit};
-use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::txn::{Operation, Txn};
 use serde_json::{Value, json};
 
 use crate::status::RegionStatus;
@@ -110,7 +110,7 @@ pub(crate) async fn release(
         txns.push(Txn { time_ms: now_ms, preconditions: Vec::new(), operations });
     }
     for txn in txns {
-        commit(home, txn).await?;
+        commit(home, txn).await.map_err(advice)?;
     }
     // After a takeover that has lost the bequest, this region could restore the same id.
     if !home.is_settled().await {
@@ -149,7 +149,7 @@ pub(crate) async fn drop_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Resul
         ));
     }
     let told = json!({"dropped": id.as_str()});
-    commit(home, Handover { id, epoch, peer, step: Step::Drop }.txn(now_ms)).await?;
+    commit(home, Handover { id, epoch, peer, step: Step::Drop }.txn(now_ms)).await.map_err(advice)?;
     Ok(told)
 }
 
@@ -164,14 +164,14 @@ pub(crate) async fn send_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Resul
         return Err(format!("{id} has arrived, so this parcel is outdated: save it with --to, or give --drop"));
     }
     let told = json!({"sent": id.as_str(), "to": peer.as_str()});
-    commit(home, Handover { id, epoch, peer, step: Step::Send }.txn(now_ms)).await?;
+    commit(home, Handover { id, epoch, peer, step: Step::Send }.txn(now_ms)).await.map_err(advice)?;
     Ok(told)
 }
 
-pub(super) async fn commit(home: &dyn Home, txn: Txn) -> Result<(), String> {
-    match home.submit(txn).await {
-        Ok(Outcome::Done { .. }) => Ok(()),
-        Ok(Outcome::Refused(refusal)) => Err(refusal.to_string()),
-        Err(error) => Err(format!("{error}: type the same command again")),
+/// The message for the administrator whose command has failed in its commit.
+pub(super) fn advice(error: CommitError) -> String {
+    match error {
+        CommitError::Refused(refusal) => refusal.to_string(),
+        CommitError::Home(error) => format!("{error}: type the same command again"),
     }
 }

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use hanse_api_http::federation::locate::root;
 use hanse_base::id::{Epoch, GroupId};
 use hanse_store::handover::revival::Revival;
-use hanse_store::home::Home;
+use hanse_store::home::{Home, commit};
 use hanse_store::state::{ROOT, State};
 use hanse_store::txn::{NewWorkspace, Operation, Txn};
 use serde_json::{Value, json};
 
-use crate::admin::custody::commit;
+use crate::admin::custody::advice;
 use crate::status::{Displacement, RecoveryStatus};
 
 /// The part of a daemon's status that tells of restores.
@@ -59,6 +59,6 @@ pub(super) async fn keep_empty_root(home: &dyn Home, now_ms: u64) -> Result<Valu
         objects: Vec::new(),
     }];
     let operations = vec![Operation::Revival(Revival::Restore { stage: id, workspaces, kept, signer: None })];
-    commit(home, Txn { time_ms: now_ms, preconditions: Vec::new(), operations }).await?;
+    commit(home, Txn { time_ms: now_ms, preconditions: Vec::new(), operations }).await.map_err(advice)?;
     Ok(json!({"path": ROOT, "changed": true}))
 }

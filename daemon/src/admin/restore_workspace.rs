@@ -3,32 +3,25 @@
 //! all of them. Repeating the command after a crash resumes the restore, because the id of the stage is derived from the
 //! file, the path, the region and the ids that are kept.
 
+mod contents;
 mod drill;
 mod extract;
 mod root;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_http::federation::{Federation, NameReservation};
-use hanse_api_revocation::lost_people::NewerPeople;
-use hanse_api_revocation::revoked_since::RevokedSince;
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
-use hanse_api_workspace::restore::effects::Effects;
-use hanse_api_workspace::restore::grants::Grants;
-use hanse_api_workspace::restore::identities::Identities;
 use hanse_api_workspace::restore::{Plan, Rank, Renewal, Target, derived_id};
 use hanse_backup::head::Head;
-use hanse_backup::reader::{Reader, verify};
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, GroupId, is_segment};
 use hanse_base::net::BoxFuture;
-use hanse_store::backup::{ClusterReader, Saved, SavedCluster};
+use hanse_store::backup::SavedCluster;
 use hanse_store::format;
 use hanse_store::handover::revival::Revival;
 use hanse_store::home::HomeError;
@@ -41,6 +34,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use self::contents::{Contents, Source, contents, objects};
 use crate::admin::custody::Vacancies;
 
 /// The client's wishes about the ids of a backup.
@@ -85,26 +79,6 @@ pub(crate) struct Restorer {
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-/// A summary of a backup file that has been read completely and verified.
-struct Contents {
-    head: Head,
-    digest: [u8; 32],
-    clusters: Vec<SavedCluster>,
-    uids: BTreeMap<ClusterId, Vec<Box<str>>>,
-    identities: Identities,
-    grants: Grants,
-    effects: Effects,
-    source: Source,
-}
-
-/// A backup's file, and what is newer than its objects.
-struct Source {
-    file: PathBuf,
-    revoked: RevokedSince,
-    /// Empty unless `root` is restored as itself.
-    people: NewerPeople,
-}
-
 impl Restorer {
     /// Restores the file's workspace to the path `to`. The result describes the workspace, and says whether it had been
     /// restored already.
@@ -124,7 +98,8 @@ impl Restorer {
         }
         let home = self.federation.local();
         let (state, request) = (home.read_local(), extract::Request::new(&**home, to, options));
-        let read = move || request.extract(&file).and_then(|()| contents(&file, &state));
+        let others = Vec::from_iter(self.federation.regions().into_iter().map(|region| region.group));
+        let read = move || request.extract(&file).and_then(|()| contents(&file, &state, &others));
         let reading = tokio::task::spawn_blocking(read).await;
         let contents = reading.map_err(|error| error.to_string())??;
         if to == ROOT {
@@ -141,7 +116,8 @@ impl Restorer {
         options: &RestoreOptions,
         unready: BoxFuture<'_, Option<String>>,
     ) -> Result<Value, String> {
-        let Contents { head, digest, mut clusters, uids, identities, grants, effects, source } = contents;
+        let Contents { head, digest, memory_bytes, mut clusters, uids, identities, grants, effects, mut source } =
+            contents;
         let original = clusters.first().ok_or("the backup holds no workspace")?.id.clone();
         let view = self.view(&clusters, &options.released).await?;
         let (parent, parent_path, name) = place(&view, to)?;
@@ -173,7 +149,8 @@ impl Restorer {
             let why = format!("{to} is there already: give another name, or delete that workspace first");
             return Err([vec![why], verdict.notes].concat().join("; "));
         }
-        let id = stage_id(copy, &verdict.vacancies);
+        source.ended.keep(&kept);
+        let id = source.stage_id(stage_id(copy, &verdict.vacancies));
         verdict.notes.extend(avoid_names(&view, &mut clusters, &kept, &id));
         verdict.notes.push(grants.summary(head.time_ms));
         verdict.notes.extend(if is_ours { grants.revoked(&view) } else { Vec::new() });
@@ -185,12 +162,29 @@ impl Restorer {
         let renewal = Renewal { kept, mark, identities, signer: self.api.restore_signer() };
         let target = Target { id: id.clone(), parent, parent_path, name, url: self.url.clone() };
         let plan = Plan::with(target, clusters, uids, renewal).map_err(|error| error.to_string())?;
+        verdict.notes.extend(source.ended.notes(|id| plan.path_of(id)));
+        self.expect_room(&view, &id, memory_bytes)?;
         let starts = effects.lines(|id| plan.path_of_live_copy(id));
         if options.announce && !starts.is_empty() {
             return Ok(json!({ "starts": starts }));
         }
         let filled = Box::pin(self.fill((&plan, &verdict), &id, &source, &view)).await;
         Ok(told(&top, false, self.unstage_after(filled, id).await?, &verdict.notes))
+    }
+
+    /// Refuses a restore that this daemon lacks the memory for. One that has begun goes on within its tenant's share.
+    fn expect_room(&self, view: &State, stage: &ClusterId, needed: u64) -> Result<(), String> {
+        let memory = self.federation.local().memory();
+        if memory.limit.is_none() || needed <= memory.room || view.staged(stage) > 0 {
+            return Ok(());
+        }
+        Err(format!(
+            "region {} is short of memory for it: the backup needs {} MiB, and this daemon can give {} MiB; make room, raise \
+             the limit, or restore in another region",
+            view.group(),
+            needed.div_ceil(1 << 20),
+            memory.room >> 20
+        ))
     }
 
     /// Drops the staged objects of a restore that has failed. They also expire on their own.
@@ -255,9 +249,8 @@ impl Restorer {
             let reading = tokio::task::spawn_blocking(move || objects(&path, rank, &sender));
             let mut batch = Batch::default();
             while let Some((key, bytes)) = read.recv().await {
-                let newer = source.revoked.strip(&key, &bytes).or_else(|| source.people.replacement(&key, &bytes));
-                let (key, draft) =
-                    plan.object(&key, newer.as_deref().unwrap_or(&bytes)).map_err(|error| error.to_string())?;
+                let Some(bytes) = source.present_form(&key, bytes) else { continue };
+                let (key, draft) = plan.object(&key, &bytes).map_err(|error| error.to_string())?;
                 if batch.push(key, draft) {
                     position = self.stage(id, position, &mut batch).await?;
                 }
@@ -473,71 +466,6 @@ fn choose(view: &State, digest: &[u8; 32], (parent, name): (&ClusterId, &str), i
         }
         round += 1;
     }
-}
-
-/// Verifies a whole file, and collects its logical clusters and the uids of its objects. Blocks.
-fn contents(path: &Path, state: &State) -> Result<Contents, String> {
-    let open = || File::open(path).map(BufReader::new).map_err(|error| error.to_string());
-    let (head, whole) = verify(open()?).map_err(|error| error.to_string())?;
-    let (mut effects, mut revoked) = (Effects::default(), RevokedSince::of(state, head.time_ms));
-    let (mut clusters, mut identities, mut grants) = (Vec::new(), Identities::default(), Grants::default());
-    let mut uids: BTreeMap<ClusterId, Vec<Box<str>>> = BTreeMap::new();
-    let (reader, _) = Reader::new(open()?).map_err(|error| error.to_string())?;
-    let mut reader = ClusterReader::new(reader).map_err(|error| error.to_string())?;
-    let mut content_bytes = 0;
-    while let Some(saved) = reader.next_saved().map_err(|error| error.to_string())? {
-        match saved {
-            Saved::Cluster(cluster) => {
-                content_bytes += cluster.content.len();
-                clusters.push(cluster);
-            }
-            Saved::Object { key, bytes } => {
-                let object: Uid = serde_json::from_slice(&bytes).map_err(|error| format!("an object: {error}"))?;
-                let uid = object.metadata.uid.filter(|uid| !uid.is_empty());
-                uids.entry(key.cluster()).or_default().extend(uid.map(String::into_boxed_str));
-                identities.note(&key, &bytes);
-                grants.note(&key, revoked.note(&key, &bytes).as_deref().unwrap_or(&bytes));
-                effects.note(&key, &bytes);
-            }
-        }
-        if clusters.len() > WORKSPACES_MAX || content_bytes > CONTENT_BYTES_MAX {
-            return Err(format!(
-                "the backup holds more workspaces than can be made in one commit ({WORKSPACES_MAX}, {CONTENT_BYTES_MAX} bytes): \
-                 take backups of its parts"
-            ));
-        }
-    }
-    let source = Source { file: path.to_owned(), revoked, people: NewerPeople::default() };
-    Ok(Contents { head, digest: whole.sha256, clusters, uids, identities, grants, effects, source })
-}
-
-/// Deserializes only the uid of an object.
-#[derive(serde::Deserialize)]
-struct Uid {
-    #[serde(default)]
-    metadata: UidMetadata,
-}
-
-#[derive(Default, serde::Deserialize)]
-struct UidMetadata {
-    #[serde(default)]
-    uid: Option<String>,
-}
-
-/// Reads the objects of one rank. Blocks.
-fn objects(path: &Path, rank: Rank, sender: &mpsc::Sender<(Key, bytes::Bytes)>) -> Result<(), String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
-    let (reader, _) = Reader::new(BufReader::new(file)).map_err(|error| error.to_string())?;
-    let mut reader = ClusterReader::new(reader).map_err(|error| error.to_string())?;
-    while let Some(saved) = reader.next_saved().map_err(|error| error.to_string())? {
-        if let Saved::Object { key, bytes } = saved
-            && Rank::of(&key) == rank
-            && sender.blocking_send((key, bytes)).is_err()
-        {
-            return Ok(());
-        }
-    }
-    Ok(())
 }
 
 /// Objects of one transaction.

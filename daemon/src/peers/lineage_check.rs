@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Error, Result, bail};
+use anyhow::{Error, Result};
 use hanse_api_http::federation::Federation;
 use hanse_api_revocation::review::Finding;
 use hanse_api_server::api::Api;
@@ -20,10 +20,10 @@ use hanse_api_workspace::merge;
 use hanse_base::clock::Clock;
 use hanse_base::id::{ClusterId, DaemonId, GroupId};
 use hanse_store::format::WITH_YIELDING;
-use hanse_store::home::Home;
+use hanse_store::home::{CommitError, Home, commit};
 use hanse_store::restored::Learned;
 use hanse_store::state::State;
-use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::txn::{Operation, Txn};
 use hanse_store::yielding::Yielding;
 use hanse_sync::mesh::LinkState;
 use hanse_tree::documents::Documents;
@@ -41,7 +41,7 @@ const RAISE_WAIT: Duration = Duration::from_secs(3);
 /// The polling interval of both waits. Neither a comparison's end nor a format is an event.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// The most rows in one transaction, each of up to 256 KiB.
-const BATCH_MAX: usize = 32;
+pub(super) const ROWS_MAX: usize = 32;
 
 /// The parts of a daemon that compare its lineage.
 pub(crate) struct LineageCheck {
@@ -63,23 +63,23 @@ impl LineageCheck {
         let (copy, heads) = pull_copy(&self.forwarding, daemon, self.home.group()).await.map_err(Error::msg)?;
 
         // The next step gives these workspaces the copy's epoch.
-        let returned = been_away(&*self.home.read_linearizable().await?, witness, &copy);
-        self.api.add_findings(returned).await?;
+        let state = self.home.read_linearizable().await?;
+        self.api.add_findings(been_away(&state, witness, &copy)).await?;
 
-        let mut parts = Learned::parts(witness, &copy, &heads);
+        let mut parts =
+            Vec::from_iter(Learned::parts(&state, witness, &copy, &heads).into_iter().map(Operation::Learn));
+        drop(state);
         let last = parts.pop();
-        for part in parts {
-            commit(&*self.home, &*self.clock, vec![Operation::Learn(part)]).await?;
-        }
+        commit_all(&*self.home, &*self.clock, &parts, 1).await?;
         let is_newer = self.api.compare_with(witness).await?;
 
         let state = self.home.read_linearizable().await?;
         let (findings, operations) = newer_rows(&state, witness, &copy, is_newer);
         drop(state);
         self.api.add_findings(findings).await?;
-        commit_rows(&*self.home, &*self.clock, operations).await?;
+        commit_all(&*self.home, &*self.clock, &operations, ROWS_MAX).await?;
 
-        commit(&*self.home, &*self.clock, last.into_iter().map(Operation::Learn).collect()).await?;
+        commit_all(&*self.home, &*self.clock, last.as_slice(), 1).await?;
         let lost = self.home.read_local().restored().map_or(0, |restored| restored.lost);
         tracing::info!(%witness, rows = copy.len(), lost, "this lineage is compared with what another region holds of it");
         Ok(())
@@ -188,19 +188,20 @@ fn distrusted(state: &State, copy: &Documents) -> Vec<(ClusterId, GroupId)> {
     all
 }
 
-/// Commits operations that each write a row.
-pub(super) async fn commit_rows(home: &dyn Home, clock: &dyn Clock, operations: Vec<Operation>) -> Result<()> {
-    for batch in operations.chunks(BATCH_MAX) {
-        commit(home, clock, batch.to_vec()).await?;
-    }
-    Ok(())
-}
-
-async fn commit(home: &dyn Home, clock: &dyn Clock, operations: Vec<Operation>) -> Result<()> {
-    let txn = Txn { time_ms: clock.wall_ms(), preconditions: Vec::new(), operations };
-    if let Outcome::Refused(refusal) = home.submit(txn).await? {
-        tracing::error!(%refusal, "what another region holds of this one's workspaces cannot be used");
-        bail!(refusal);
+/// Commits operations in their order, at most so many in one transaction.
+pub(super) async fn commit_all(
+    home: &dyn Home,
+    clock: &dyn Clock,
+    operations: &[Operation],
+    batch_max: usize,
+) -> Result<()> {
+    for batch in operations.chunks(batch_max) {
+        let txn = Txn { time_ms: clock.wall_ms(), preconditions: Vec::new(), operations: batch.to_vec() };
+        commit(home, txn).await.inspect_err(|error| {
+            if let CommitError::Refused(refusal) = error {
+                tracing::error!(%refusal, "what another region holds of this one's workspaces cannot be used");
+            }
+        })?;
     }
     Ok(())
 }

@@ -8,21 +8,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Error, Result, bail, ensure};
+use anyhow::{Error, Result, ensure};
 use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId};
 use hanse_store::format;
 use hanse_store::home::Home;
 use hanse_store::restored::Learned;
-use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::txn::Operation;
 use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::history::{Mark, Relation};
-use hanse_tree::row::Row;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::peers::forwarding::Forwarding;
-use crate::peers::lineage_check::{commit_rows, newer_rows};
+use crate::peers::lineage_check::{ROWS_MAX, commit_all, newer_rows};
 use crate::peers::tree_exchange::pull_copy;
 use crate::status::{Parting, Question};
 
@@ -93,19 +92,10 @@ impl HistoryCheck {
             return Ok(());
         }
         self.note(group, false)?;
-        for mut part in Learned::parts(group, &copy, &heads) {
-            part.rows.retain(|row| !Row::decode(row).is_ok_and(|row| view.has_forgotten(&row)));
-            let txn = Txn {
-                time_ms: self.clock.wall_ms(),
-                preconditions: Vec::new(),
-                operations: vec![Operation::Salvage(part)],
-            };
-            if let Outcome::Refused(refusal) = self.home.submit(txn).await? {
-                bail!(refusal);
-            }
-        }
+        let parts = Vec::from_iter(Learned::parts(&view, group, &copy, &heads).into_iter().map(Operation::Salvage));
+        commit_all(&*self.home, &*self.clock, &parts, 1).await?;
         let (_, newer_names) = newer_rows(&*self.home.read_linearizable().await?, group, &copy, false);
-        commit_rows(&*self.home, &*self.clock, newer_names).await?;
+        commit_all(&*self.home, &*self.clock, &newer_names, ROWS_MAX).await?;
         tracing::error!(%group, lost, "this region had lost changes that another has seen: its part of the tree begins anew");
         self.note(group, true)
     }

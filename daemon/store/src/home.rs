@@ -7,7 +7,7 @@ use hanse_base::id::{GroupId, Revision};
 use hanse_base::net::BoxFuture;
 
 use crate::state::State;
-use crate::txn::{Outcome, Txn};
+use crate::txn::{Outcome, Refusal, Txn};
 use crate::watch_hub::WatchHub;
 
 /// The reason why a read or a transaction on a group failed.
@@ -54,6 +54,28 @@ pub enum HomeError {
         /// The replica's revision.
         current: Revision,
     },
+}
+
+/// The reason why [`commit`] has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CommitError {
+    /// The transaction has no known outcome.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The state has refused it.
+    #[error("{0}")]
+    Refused(Refusal),
+}
+
+/// [`Home::submit`] for a caller to which a refusal is an error like any other.
+///
+/// # Errors
+/// The transaction was refused, or has no known outcome.
+pub async fn commit(home: &dyn Home, txn: Txn) -> Result<(), CommitError> {
+    match home.submit(txn).await? {
+        Outcome::Done { .. } => Ok(()),
+        Outcome::Refused(refusal) => Err(CommitError::Refused(refusal)),
+    }
 }
 
 /// How near this daemon is to the end of its memory.

@@ -64,15 +64,15 @@ pub struct Learned {
 impl Learned {
     /// Splits a copy that was pulled from a group into parts that each fit in a transaction. `heads` is the position
     /// that the group reports. It may be ahead of `copy`, which shows nothing of a generation that the group has
-    /// received only in part.
+    /// received only in part. The rows that `own` has forgotten are left out.
     #[must_use]
-    pub fn parts(group: &GroupId, copy: &Documents, heads: &Cursor) -> Vec<Self> {
+    pub fn parts(own: &State, group: &GroupId, copy: &Documents, heads: &Cursor) -> Vec<Self> {
         let part = |rows, seen| Self { group: group.clone(), rows, seen, whole: false };
         let mut parts = vec![part(Vec::new(), heads.positions().collect())];
         for document in copy.documents() {
             let seen = vec![(document.id().ordinal, document.id().generation, document.next_sequence())];
             let (mut rows, mut bytes) = (Vec::new(), 0);
-            for row in document.rows() {
+            for row in document.rows().filter(|row| !own.has_forgotten(row)) {
                 // A document's row was decoded before, so it is within its limits.
                 let Ok(row) = row.encode() else { continue };
                 bytes += row.len();

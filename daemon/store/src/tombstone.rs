@@ -7,7 +7,7 @@
 //! The leader proposes [`Operation::ForgetTombstones`] after every region has the tombstones, and after it has merged all
 //! that those regions wrote before. So it knows each child that another region has placed below a deleted workspace.
 
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Epoch};
 use hanse_tree::packed::Packed;
 use hanse_tree::row::Row;
 use hanse_tree::tree::Node;
@@ -74,10 +74,13 @@ impl State {
     }
 
     /// Whether a row in another group's copy of this group's documents is one that this group has forgotten, and not one
-    /// that it has lost. A lost row was placed after all that this state knows.
+    /// that it has lost. A lost row was placed after all that this state knows, unless it has moved here.
     #[must_use]
     pub fn has_forgotten(&self, row: &Row) -> bool {
-        self.tree.get(&row.id).is_none() && (1..=self.forgotten_lamport()).contains(&highest_lamport(row))
+        let may_have_arrived = row.epoch > Epoch(1) && !row.deleted;
+        !may_have_arrived
+            && self.tree.get(&row.id).is_none()
+            && (1..=self.forgotten_lamport()).contains(&highest_lamport(row))
     }
 
     fn forgotten_lamport(&self) -> u64 {

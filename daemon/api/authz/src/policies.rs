@@ -195,6 +195,13 @@ impl RbacCache {
         self.with_shared(state, self.own(state, cluster))
     }
 
+    /// Like [`RbacCache::held`], for a caller that gives access by it without asking the home. `None` if the copy has
+    /// left out a change: it then keeps the old version of a binding that may be revoked.
+    pub fn held_whole(&self, state: &State, cluster: &ClusterId) -> Option<Arc<Policy>> {
+        let lacks_changes = |group| copy::left_out_of(state, group, cluster) > 0 && !copy::is_whole(state, cluster);
+        (!state.home_of(cluster).is_some_and(lacks_changes)).then(|| self.held(state, cluster))
+    }
+
     /// The policy of this region's `system:admin`, if that has roles or bindings.
     pub(crate) fn shared(&self, state: &State) -> Option<Arc<Policy>> {
         static ID: LazyLock<Option<ClusterId>> = LazyLock::new(|| ClusterId::new(SHARED).ok());

@@ -1,7 +1,7 @@
 //! Reads ClusterMounts and ClusterAgents from local objects or their published copies.
 
 use hanse_base::id::{ClusterId, RegionName};
-use hanse_schema::time::{Moment, Precision};
+use hanse_schema::time::{Moment, Precision, unix_ms};
 use hanse_schema::value::{items, text};
 use hanse_store::state::State;
 use serde::{Deserialize, Serialize};
@@ -124,10 +124,6 @@ impl Agent {
 /// Reads a ClusterMount or a ClusterAgent.
 pub fn get(state: &State, resource: &str, cluster: &ClusterId, name: &str) -> Option<Value> {
     serde_json::from_slice(&state.get(&Origin::of(state, cluster).key(resource, name)?)?.bytes()).ok()
-}
-
-pub(super) fn unix_ms(time: &Value) -> Option<u64> {
-    Moment::parse(time.as_str()?, Precision::Seconds).ok()?.unix_ms().try_into().ok()
 }
 
 pub(super) fn time(unix_ms: u64) -> String {

@@ -15,6 +15,7 @@ use hanse_base::net::BoxFuture;
 use hanse_base::random::Random;
 use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{Changes, Wake};
+use hanse_schema::time::unix_ms;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::state::State;
@@ -26,7 +27,7 @@ use serde_json::{Value, json};
 
 use super::by_url;
 use super::egress_checks::EgressChecks;
-use super::object::{self, Agent, Mount, reference, time, unix_ms};
+use super::object::{self, Agent, Mount, reference, time};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
 use hanse_api_egress::Egress;

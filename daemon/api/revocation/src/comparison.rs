@@ -50,6 +50,7 @@ pub async fn compare(services: &Services, witness: &GroupId) -> Result<bool, Rev
     let seen = summary.revision.filter(|seen| *seen < restored.begun);
     if seen.is_some() && !Mutant::PastGrants.lives() {
         compare_clusters(services, witness, &summary).await?;
+        journal::take_over(services, &summary.entries, restored.begun).await?;
         people_copy::compare(services, witness).await?;
     }
     end_replaced_tokens(services, witness, &summary).await?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use hanse_base::id::GroupId;
-use hanse_store::home::HomeError;
-use hanse_store::txn::{Operation, Outcome, Precondition, Refusal, Txn};
+use hanse_store::home::{self, CommitError, HomeError};
+use hanse_store::txn::{Operation, Precondition, Refusal, Txn};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -38,6 +38,15 @@ pub enum RevocationError {
     Invalid(String),
 }
 
+impl From<CommitError> for RevocationError {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Home(error) => Self::Home(error),
+            CommitError::Refused(refusal) => Self::Refused(refusal),
+        }
+    }
+}
+
 impl From<PublicationError> for RevocationError {
     fn from(error: PublicationError) -> Self {
         Self::Unavailable(error.to_string())
@@ -54,10 +63,7 @@ pub(crate) async fn commit(
         return Ok(());
     }
     let txn = Txn { time_ms: services.clock.wall_ms(), preconditions, operations };
-    match services.federation.local().submit(txn).await? {
-        Outcome::Done { .. } => Ok(()),
-        Outcome::Refused(refusal) => Err(RevocationError::Refused(refusal)),
-    }
+    Ok(home::commit(&**services.federation.local(), txn).await?)
 }
 
 /// Sends an internal request to a daemon of another group.

@@ -201,10 +201,11 @@ async fn commit_all(services: &Services, found: Vec<Found>, ended: &mut Vec<Hold
         let (mut holdings, mut preconditions, mut operations) = (Vec::new(), Vec::new(), Vec::new());
         let mut bytes = 0;
         while let Some(next) = found.next_if(|_| holdings.len() < BATCH_HOLDINGS && bytes < BATCH_BYTES) {
-            bytes += next.operations.iter().map(size).sum::<usize>();
+            let (expected, writes) = (next.writes)();
+            bytes += writes.iter().map(size).sum::<usize>();
             holdings.push(next.holding);
-            preconditions.extend(next.preconditions);
-            operations.extend(next.operations);
+            preconditions.extend(expected);
+            operations.extend(writes);
         }
         commit(services, preconditions, operations).await?;
         ended.extend(holdings);

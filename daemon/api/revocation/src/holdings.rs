@@ -1,10 +1,12 @@
 //! Finds what a name holds in one region, and builds the writes that end it.
 
+use std::sync::Arc;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
-use hanse_schema::time::{Moment, Precision};
+use hanse_schema::time::unix_ms;
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
 use hanse_store::object::Object;
@@ -52,13 +54,16 @@ pub enum HoldingKind {
     Home,
 }
 
+/// The preconditions and the operations of a transaction.
+pub(crate) type Writes = (Vec<Precondition>, Vec<Operation>);
+
 /// A holding, with the writes that end it.
 pub(crate) struct Found {
     pub(crate) holding: Holding,
     /// The latest time that its object shows, in milliseconds since 1970.
     pub(crate) written_ms: u64,
-    pub(crate) preconditions: Vec<Precondition>,
-    pub(crate) operations: Vec<Operation>,
+    /// Builds them when they are needed. Many large bindings may share their text in the state, and their writes do not.
+    pub(crate) writes: Box<dyn FnOnce() -> Writes + Send>,
 }
 
 /// All that the subject holds in the workspaces that this region serves. Its certificates count unless a record from
@@ -96,24 +101,23 @@ fn holding(state: &State, cluster: &ClusterId, kind: HoldingKind, object: String
     Holding { workspace: state.tree().path(cluster).unwrap_or_else(|| cluster.to_string()), kind, role: None, object }
 }
 
-fn grant(state: &State, key: &Key, object: &Object, subject: &Subject) -> Option<Found> {
+fn grant(state: &State, key: &Key, object: &Arc<Object>, subject: &Subject) -> Option<Found> {
+    let subject = subject.clone();
+    let is_named = move |named: &Value| named["kind"] == subject.kind() && named["name"] == subject.name();
     let binding = parsed(&object.bytes()).ok()?;
-    let is_named = |named: &Value| named["kind"] == subject.kind() && named["name"] == subject.name();
-    items(&binding["subjects"]).iter().any(is_named).then_some(())?;
+    items(&binding["subjects"]).iter().any(&is_named).then_some(())?;
 
-    let operation = match without_subjects(key, &binding, is_named) {
-        Change::Replace(binding) => Operation::Put(key.clone(), stored_object::draft(&binding).ok()?),
-        Change::Delete | Change::Unknown => Operation::Delete(key.clone()),
-    };
-    let managers = items(&binding["metadata"]["managedFields"]).iter().map(|manager| &manager["time"]);
-    let written_ms = managers.chain([&binding["metadata"]["creationTimestamp"]]).map(unix_ms).max().unwrap_or_default();
     let role = Some(text(&binding["roleRef"]["name"]).to_owned());
-    Some(Found {
-        holding: Holding { role, ..holding(state, &key.cluster(), HoldingKind::Grant, named(key)) },
-        written_ms,
-        preconditions: vec![record::unchanged(state, key)],
-        operations: vec![operation],
-    })
+    let holding = Holding { role, ..holding(state, &key.cluster(), HoldingKind::Grant, named(key)) };
+    let (unchanged, key, object) = (record::unchanged(state, key), key.clone(), Arc::clone(object));
+    let writes = Box::new(move || {
+        let narrowed = match without_subjects(&key, &parsed(&object.bytes()).unwrap_or_default(), is_named) {
+            Change::Replace(binding) => stored_object::draft(&binding).ok(),
+            _ => None,
+        };
+        (vec![unchanged], vec![narrowed.map_or(Operation::Delete(key.clone()), |draft| Operation::Put(key, draft))])
+    });
+    Some(Found { holding, written_ms: written_ms(&binding), writes })
 }
 
 /// The record of the name ends a certificate, so it needs no write.
@@ -125,8 +129,7 @@ fn certificate(state: &State, key: &Key, request: &Object, name: &str, now_ms: u
     (holder == name && is_served(state, &key.cluster())).then_some(Found {
         holding,
         written_ms,
-        preconditions: Vec::new(),
-        operations: Vec::new(),
+        writes: Box::new(Writes::default),
     })
 }
 
@@ -137,7 +140,7 @@ fn home(state: &State, name: &str) -> Option<Found> {
     let row = &state.tree().get(&id)?.row;
     let mut content = parsed(&row.content.unpack()).ok()?;
     set_label(&mut content, CLOSED_LABEL, "true");
-    let written_ms = unix_ms(&content["metadata"]["creationTimestamp"]);
+    let written_ms = unix_ms(&content["metadata"]["creationTimestamp"]).unwrap_or_default();
 
     let mut preconditions = Vec::new();
     let content = content.to_string().into();
@@ -150,10 +153,15 @@ fn home(state: &State, name: &str) -> Option<Found> {
         operations.push(Operation::Put(key, stored_object::draft(&description).ok()?));
     }
     let object = format!("LogicalCluster {}", metadata::LOGICAL_CLUSTER_NAME);
-    Some(Found { holding: holding(state, &id, HoldingKind::Home, object), written_ms, preconditions, operations })
+    Some(Found {
+        holding: holding(state, &id, HoldingKind::Home, object),
+        written_ms,
+        writes: Box::new(|| (preconditions, operations)),
+    })
 }
 
-fn unix_ms(time: &Value) -> u64 {
-    let moment = Moment::parse(text(time), Precision::Seconds).ok();
-    moment.and_then(|moment| u64::try_from(moment.unix_ms()).ok()).unwrap_or_default()
+/// The latest time of a write that an object shows, in milliseconds since 1970.
+pub(crate) fn written_ms(object: &Value) -> u64 {
+    let managers = items(&object["metadata"]["managedFields"]).iter().map(|manager| &manager["time"]);
+    managers.chain([&object["metadata"]["creationTimestamp"]]).filter_map(unix_ms).max().unwrap_or_default()
 }

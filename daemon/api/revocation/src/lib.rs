@@ -12,7 +12,7 @@
 //!
 //! Reading order: `narrowing`, [`journal`], [`witness`], [`comparison`], [`review`], [`lost_people`]. Two commands stand
 //! beside them: [`rotation`] replaces a token, and [`everywhere`] ends all that a name holds, also in a
-//! workspace's backup ([`revoked_since`]).
+//! workspace's backup ([`revoked_since`]). [`ended_since`] applies the journal to such a backup.
 
 mod error;
 mod narrowing;
@@ -25,6 +25,7 @@ pub mod review;
 
 pub mod comparison;
 
+pub mod ended_since;
 pub mod everywhere;
 mod holdings;
 pub mod revoked_since;

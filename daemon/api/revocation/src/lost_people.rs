@@ -260,7 +260,7 @@ impl NewerPeople {
         let older = PEOPLE.contains(&key.resource()).then(|| stored_object::parsed(bytes))?.ok()?;
         match narrow(key, Some(&older), Some(self.noted.get(metadata::uid(&older))?))?.change {
             Change::Replace(narrowed) => Some(narrowed.to_string().into_bytes()),
-            Change::Delete | Change::Unknown => None,
+            Change::Delete | Change::Renew | Change::Unknown => None,
         }
     }
 }

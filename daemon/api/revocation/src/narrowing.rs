@@ -12,11 +12,12 @@ use hanse_schema::value::{items, texts};
 use hanse_store::key::Key;
 use hanse_store::published::{
     AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, SERVICE_ACCOUNTS, USERS,
+    WORKSPACE_TYPES,
 };
 use serde_json::Value;
 
-pub(crate) use self::credentials::token_digest;
-pub(crate) use self::rbac::{default_of, without_subjects};
+pub(crate) use self::credentials::{CONFIGURATIONS, renewed, token_digest};
+pub(crate) use self::rbac::{SELECTED_LABELS, default_of, shadowed_role, without_subjects};
 use hanse_api_authz::platform;
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES};
 use hanse_api_kinds::logical_cluster::{self, INACTIVE, LOGICAL_CLUSTERS};
@@ -26,19 +27,20 @@ use hanse_api_publication::excerpt::REQUIRED_GROUPS;
 
 pub(crate) const SECRETS: &str = "secrets";
 /// The resources that are compared, each with the name of its kind.
-pub(crate) const KINDS: [(&str, &str); 13] = [
+pub(crate) const KINDS: [(&str, &str); 14] = [
     (LOGICAL_CLUSTERS, "LogicalCluster"),
     (CLUSTER_ROLE_BINDINGS, "ClusterRoleBinding"),
     (CLUSTER_ROLES, "ClusterRole"),
     (USERS, "user"),
     (ISSUERS, "issuer"),
     (AUTHENTICATIONS, "WorkspaceAuthenticationConfiguration"),
+    (WORKSPACE_TYPES, "WorkspaceType"),
     (AGENTS, "ClusterAgent"),
     (EXPORTS, "APIExport"),
     (ROLE_BINDINGS, "RoleBinding"),
     (ROLES, "Role"),
     (SERVICE_ACCOUNTS, "ServiceAccount"),
-    (SECRETS, "token Secret"),
+    (SECRETS, "Secret"),
     (BINDINGS, "APIBinding"),
 ];
 /// The most alternatives of required groups that two annotations may combine to.
@@ -57,6 +59,8 @@ pub(crate) struct Narrowing {
 pub(crate) enum Change {
     Replace(Value),
     Delete,
+    /// The object stays, with another uid: see [`renewed`].
+    Renew,
     /// No write is known to take exactly that, so a person must decide.
     Unknown,
 }
@@ -70,7 +74,7 @@ impl Narrowing {
         Self { change: Change::Delete, description: description.into() }
     }
 
-    fn unknown(description: impl Into<String>) -> Self {
+    pub(crate) fn unknown(description: impl Into<String>) -> Self {
         Self { change: Change::Unknown, description: description.into() }
     }
 
@@ -92,9 +96,10 @@ pub(crate) fn narrow(key: &Key, older: Option<&Value>, newer: Option<&Value>) ->
         USERS => credentials::user(older, newer),
         ISSUERS => credentials::issuer(older, newer),
         AUTHENTICATIONS => credentials::workspace_issuers(older, newer),
+        WORKSPACE_TYPES => credentials::workspace_type(older, newer),
         AGENTS => credentials::agent(older, newer),
         SERVICE_ACCOUNTS => credentials::account(older, newer),
-        SECRETS => credentials::token_secret(older, newer),
+        SECRETS => credentials::secret(older, newer),
         LOGICAL_CLUSTERS => description(older, newer?),
         BINDINGS => api_binding(older, newer),
         EXPORTS => export(older, newer),

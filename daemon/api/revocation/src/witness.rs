@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
-use hanse_store::published::{AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, USERS};
+use hanse_store::published::{
+    AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, USERS, WORKSPACE_TYPES,
+};
 use hanse_store::record;
 use hanse_store::state::{ROOT, State};
 use serde::{Deserialize, Serialize};
@@ -24,8 +26,17 @@ use hanse_api_publication::stay::Stay;
 /// The target of these requests. The listener does not serve it.
 pub const TARGET: &str = "/revocations/v1/copy";
 /// The published resources that are compared.
-pub(crate) const COPIED: [&str; 8] =
-    [LOGICAL_CLUSTERS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, USERS, ISSUERS, AUTHENTICATIONS, AGENTS, EXPORTS];
+pub(crate) const COPIED: [&str; 9] = [
+    LOGICAL_CLUSTERS,
+    CLUSTER_ROLE_BINDINGS,
+    CLUSTER_ROLES,
+    USERS,
+    ISSUERS,
+    AUTHENTICATIONS,
+    WORKSPACE_TYPES,
+    AGENTS,
+    EXPORTS,
+];
 /// The most logical clusters in one request.
 pub(crate) const CLUSTERS_MAX: usize = 500;
 /// A response ends with the logical cluster that reaches this size.

@@ -30,11 +30,16 @@ pub(crate) async fn fill(call: &Call<'_>, object: &mut Value) -> Result<(), ApiE
     let (name, desired) = (given(ACCOUNT), given(ACCOUNT_UID));
     let state = call.home.read_linearizable().await?;
     let account = Key::new("serviceaccounts", cluster, namespace, name).ok().and_then(|key| state.get(&key));
-    let uid = account.and_then(|account| account.uid()).filter(|uid| desired.is_empty() || desired == uid);
-    let Some(uid) = uid else {
-        let why = format!("error looking up service account {namespace}/{name}: serviceaccount \"{name}\" not found");
-        return Err(ApiError::forbidden(call.subject(metadata::name(object)), why));
+    let refused = |why: String| {
+        let message = format!("error looking up service account {namespace}/{name}: {why}");
+        Err(ApiError::forbidden(call.subject(metadata::name(object)), message))
     };
+    let Some(uid) = account.and_then(|account| account.uid()) else {
+        return refused(format!("serviceaccount \"{name}\" not found"));
+    };
+    if !desired.is_empty() && desired != uid {
+        return refused(format!("its uid is not {desired}: leave the annotation {ACCOUNT_UID} out"));
+    }
     let secret = Reference { name: metadata::name(object).to_owned(), uid: metadata::uid(object).to_owned() };
     let token = issuer.sign(Grant {
         cluster,

@@ -1,5 +1,5 @@
-//! POST `…/serviceaccounts/<name>/token`: issues a token for the account, as a TokenRequest. Nothing is stored. As
-//! upstream, a dry run gets a token too, because there is no write to skip.
+//! POST `…/serviceaccounts/<name>/token`: issues a token for the account, as a TokenRequest. The token is not stored.
+//! As upstream, a dry run gets a token too, because there is no write to skip.
 
 use std::sync::Arc;
 
@@ -28,6 +28,7 @@ use hanse_api_http::query::WriteOptions;
 use hanse_api_http::response;
 use hanse_api_http::status::{ApiError, Subject};
 use hanse_api_kinds::stored_object;
+use hanse_api_revocation::journal;
 
 /// Signs the token that the body asks for.
 pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, ApiError> {
@@ -52,7 +53,11 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     warnings.extend(told);
     let mut request = new.object;
     let secret = bound(call, &state, &request["spec"]["boundObjectRef"])?;
-    grant(call, &state, issuer, account, secret, &mut request)?;
+    if let Some((key, _)) = &secret {
+        let noted = Box::pin(journal::note_bound_token(call.services, key)).await;
+        noted.map_err(|error| ApiError::Unavailable(error.to_string()))?;
+    }
+    grant(call, &state, issuer, account, secret.map(|(_, secret)| secret), &mut request)?;
     let request = redecode(&TOKEN_REQUEST, &request, FieldValidation::Ignore)?.value;
     let (version, kind) = (TOKEN_REQUEST.api_version(), &*TOKEN_REQUEST.kind);
     let written = (&authentication::TOKEN_REQUEST, (&*version, kind));
@@ -110,7 +115,7 @@ fn set(request: &mut Value, field: &str, text: &str) {
 
 /// The Secret that the token is bound to. Upstream also binds tokens to Pods and Nodes, which this server does not
 /// have.
-fn bound(call: &Call<'_>, state: &State, desired: &Value) -> Result<Option<Reference>, ApiError> {
+fn bound(call: &Call<'_>, state: &State, desired: &Value) -> Result<Option<(Key, Reference)>, ApiError> {
     if desired.is_null() {
         return Ok(None);
     }
@@ -132,7 +137,7 @@ fn bound(call: &Call<'_>, state: &State, desired: &Value) -> Result<Option<Refer
         );
         return Err(ApiError::Conflict(Subject::new(group, kind, name), why));
     }
-    Ok(Some(secret))
+    Ok(Some((key, secret)))
 }
 
 /// Signs the token, and puts it and its expiry into the request's status.

@@ -209,6 +209,12 @@ impl Plan {
         Ok((key, Draft::of(&object).ok_or_else(wrong)?))
     }
 
+    /// The path that a logical cluster of the backup gets.
+    #[must_use]
+    pub fn path_of(&self, original: &ClusterId) -> String {
+        self.new.get(original).map_or_else(|| original.to_string(), |place| place.path.clone())
+    }
+
     /// The path of the copy of a logical cluster. `None` if that keeps its id, or becomes a drill.
     #[must_use]
     pub fn path_of_live_copy(&self, original: &ClusterId) -> Option<String> {

@@ -12,6 +12,8 @@ use crate::metadata;
 pub const ACCOUNT: &str = "kubernetes.io/service-account.name";
 /// Annotation with the account's uid.
 pub const ACCOUNT_UID: &str = "kubernetes.io/service-account.uid";
+/// The label of a Secret whose token is refused for as long as it has a value.
+pub const INVALID_SINCE: &str = "kubernetes.io/legacy-token-invalid-since";
 pub(crate) const TYPE: &str = "kubernetes.io/service-account-token";
 const TOKEN: &str = "token";
 const ROOT_CA: &str = "ca.crt";

@@ -44,12 +44,15 @@ impl Restorer {
 
         let (name, url) = (ROOT.to_owned(), self.url.clone());
         let target = Target { id: id.clone(), parent: id.clone(), parent_path: String::new(), name, url };
-        let renewal = Renewal { kept: BTreeSet::from([id]), mark, ..Renewal::default() };
+        let kept = BTreeSet::from([id]);
+        source.ended.keep(&kept);
+        let renewal = Renewal { kept, mark, ..Renewal::default() };
         let plan = Plan::with(target, clusters, BTreeSet::new(), renewal).map_err(|error| error.to_string())?;
 
-        let stage = derived_id(&[b"root", &digest]);
+        let stage = source.stage_id(derived_id(&[b"root", &digest]));
         let filled = self.fill_root(&plan, &stage, &source, epoch).await;
-        let notes = Vec::from_iter([grants.summary(head.time_ms)].into_iter().chain(source.revoked.notes()));
+        let mut notes = Vec::from_iter([grants.summary(head.time_ms)].into_iter().chain(source.revoked.notes()));
+        notes.extend(source.ended.notes(|_| ROOT.to_owned()));
         Ok(response(false, self.unstage_after(filled, stage).await?, &notes))
     }
 

@@ -51,7 +51,7 @@ pub(crate) fn copy(from: &Machine, of: &Machine) -> Documents {
 
 /// Another group's copy, split into the parts for `Operation::Learn`.
 pub(crate) fn parts(from: &Machine, of: &Machine) -> Vec<Learned> {
-    Learned::parts(from.state().group(), &copy(from, of), &from.state().cursor(of.state().group()))
+    Learned::parts(of.state(), from.state().group(), &copy(from, of), &from.state().cursor(of.state().group()))
 }
 
 /// The restored group learns from the other's copy; then the two exchange their changes.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hanse_base::id::ClusterId;
+use hanse_schema::default::account_token::INVALID_SINCE;
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::home::Home;
 use hanse_store::key::Key;
@@ -50,6 +51,9 @@ fn check(state: &State, bearer: &Bearer, now_ms: u64) -> Result<(), TokenError> 
         return Err(TokenError::Invalidated);
     }
     let is_kept_there = bearer.claims.expires.is_none();
+    if is_kept_there && object.label(INVALID_SINCE).is_some_and(|since| !since.is_empty()) {
+        return Err(TokenError::Ended(format!("the token's Secret has the label {INVALID_SINCE}")));
+    }
     if is_kept_there && !holds(object, &bearer.claims.id) { Err(TokenError::Overwritten) } else { Ok(()) }
 }
 

@@ -4,20 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_schema::metadata;
-use hanse_schema::time::{Moment, Precision};
+use hanse_schema::time::{Moment, Precision, unix_ms};
 use hanse_schema::value::items;
 use hanse_store::key::Key;
 use hanse_store::object::{Draft, Object};
-use hanse_store::published::{CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, PEOPLE};
+use hanse_store::published::{CLUSTER_ROLES, EXPORTS, PEOPLE};
 use hanse_store::record;
 use hanse_store::restored::Restored;
 use hanse_store::state::{ROOT, State};
-use hanse_store::txn::{Operation, Precondition};
+use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
-use crate::journal::{Entry, Version};
+use crate::holdings::Writes;
+use crate::journal::{Entry, PUBLISHED, Version};
 use crate::lost_people;
-use crate::narrowing::{Change, Narrowing, named, narrow};
+use crate::narrowing::{Change, Narrowing, named, narrow, renewed, shadowed_role};
 use crate::review::{self, Finding};
 use crate::witness::{COPIED, ClusterCopy, Summary};
 use hanse_api_context::services::Services;
@@ -28,9 +29,6 @@ use hanse_api_publication::removal;
 /// A transaction ends with the write that reaches one of these limits.
 const BATCH_OPERATIONS: usize = 500;
 const BATCH_BYTES: usize = 1 << 20;
-
-/// The preconditions and the operations of a transaction.
-type Writes = (Vec<Precondition>, Vec<Operation>);
 
 /// Which of two versions of an object is the later one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,12 +80,12 @@ impl<'a> Comparer<'a> {
         self.transactions
     }
 
-    /// Compares one logical cluster. An entry of the journal has more of its object than the copy has, except of a
-    /// ClusterRoleBinding: there a whole copy has all of it, and gets each change first.
+    /// Compares one logical cluster. An entry of the journal has more of its object than the copy has, unless the
+    /// object is published: then a whole copy has all of it, and gets each change first.
     pub(super) fn cluster(&mut self, id: &ClusterId, copy: ClusterCopy, entries: &[&Entry]) {
         let mut journaled = BTreeSet::new();
         let is_whole = matches!(copy, ClusterCopy::Whole(_));
-        for entry in entries.iter().filter(|entry| !is_whole || entry.key.resource() != CLUSTER_ROLE_BINDINGS) {
+        for entry in entries.iter().filter(|entry| !is_whole || !PUBLISHED.contains(&entry.key.resource())) {
             match &entry.version {
                 Version::Deleted => self.object(&entry.key, None, entry.revision),
                 Version::Fields(fields) => self.object(&entry.key, Some(fields), entry.revision),
@@ -149,28 +147,32 @@ impl<'a> Comparer<'a> {
         if PEOPLE.contains(&key.resource()) && own.as_ref().is_some_and(|own| removal::has_ended(self.state, own)) {
             return;
         }
-        let Some(Narrowing { change, description }) = narrow(key, own.as_ref(), copy) else { return };
+        let shadowed = copy.filter(|_| own.is_none()).and_then(|_| shadowed_role(self.state, key));
+        let older = own.as_ref().or(shadowed.as_ref());
+        let Some(Narrowing { change, description }) = narrow(key, older, copy) else { return };
 
         let later = match stored.zip(own.as_ref()) {
             Some((stored, own)) if stored.revision() > self.restored.begun => self.since_restore(key, own, copy, seen),
             Some((stored, _)) => self.later(stored.revision(), seen),
-            // A default is in force here, and the copy has an object that narrows it.
+            // A default or a shared role is in force here, and the copy has an object that narrows it.
             None if seen > self.restored.backup => Later::Copy,
             None => Later::Own,
         };
-        let operation = match (later, change) {
+        let (delete, put) = (Operation::Delete(key.clone()), |draft| Operation::Put(key.clone(), draft));
+        let operations = match (later, change) {
             (Later::Own, _) => return,
             (Later::Unknown, _) | (_, Change::Unknown) => None,
-            (Later::Copy, Change::Delete) => Some(Operation::Delete(key.clone())),
-            (Later::Copy, Change::Replace(object)) => {
-                self.draft(key, object).map(|draft| Operation::Put(key.clone(), draft))
+            (Later::Copy, Change::Delete) => Some(vec![delete]),
+            (Later::Copy, Change::Replace(object)) => self.draft(key, object).map(|draft| vec![put(draft)]),
+            (Later::Copy, Change::Renew) => {
+                own.and_then(|own| self.draft(key, renewed(own, seen))).map(|draft| vec![delete, put(draft)])
             }
         };
 
         let (workspace, text) = (Some(key.cluster()), format!("{} {description}", named(key)));
-        match operation {
-            Some(operation) => {
-                let writes = (vec![record::unchanged(self.state, key)], vec![operation]);
+        match operations {
+            Some(operations) => {
+                let writes = (vec![record::unchanged(self.state, key)], operations);
                 self.list(Finding::decided(workspace, self.witness, text), writes);
             }
             None => self.list(Finding::undecided(workspace, self.witness, text), Writes::default()),
@@ -198,9 +200,7 @@ impl<'a> Comparer<'a> {
     /// Orders an object that this lineage has written and the copy. The copy cannot know that write. It still counts if
     /// the write has given nothing, such as that of a controller, or of the comparison with another region.
     fn since_restore(&self, key: &Key, own: &Value, copy: Option<&Value>, seen: Revision) -> Later {
-        let created = Moment::parse(metadata::text(own, "creationTimestamp"), Precision::Seconds);
-        let is_new =
-            created.is_ok_and(|created| u64::try_from(created.unix_ms()).is_ok_and(|ms| ms > self.restored.at_ms));
+        let is_new = unix_ms(&own["metadata"]["creationTimestamp"]) > Some(self.restored.at_ms);
         if is_new || seen <= self.restored.backup {
             return Later::Own;
         }
@@ -210,7 +210,7 @@ impl<'a> Comparer<'a> {
         else {
             return Later::Own;
         };
-        if narrow(key, Some(&fields), copy).is_none() {
+        if metadata::uid(own) != metadata::uid(&fields) || narrow(key, Some(&fields), copy).is_none() {
             Later::Own
         } else if narrow(key, Some(own), Some(&fields)).is_none() {
             self.later(first, seen)

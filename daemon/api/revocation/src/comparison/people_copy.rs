@@ -42,7 +42,7 @@ pub(super) async fn compare(services: &Services, witness: &GroupId) -> Result<()
             operations.extend(narrowing.and_then(|narrowing| match narrowing.change {
                 Change::Replace(object) => Some(Operation::Put(copy_key.clone(), Draft::of(&object)?)),
                 Change::Delete => Some(Operation::Delete(copy_key.clone())),
-                Change::Unknown => None,
+                Change::Renew | Change::Unknown => None,
             }));
         }
     }

@@ -37,6 +37,30 @@ fn a_stored_role_narrows_the_default_of_its_name_and_never_widens_it() {
 }
 
 #[test]
+fn an_aggregation_rule_is_narrowed_only_where_the_newer_one_selects_less() {
+    let role = |labels: Value| json!({"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": labels}]}});
+    let (wide, strict) = (role(json!({"a": "1"})), role(json!({"a": "1", "b": "1"})));
+    assert_eq!(replaced(CLUSTER_ROLES, &wide, &strict)["aggregationRule"], strict["aggregationRule"]);
+    assert_eq!(change(CLUSTER_ROLES, "x", Some(&strict), Some(&wide)), None);
+    assert_eq!(change(CLUSTER_ROLES, "x", Some(&wide), Some(&role(json!({"c": "1"})))), Some(Change::Unknown));
+}
+
+#[test]
+fn a_label_whose_removal_may_give_access_is_left_to_a_person() {
+    let older = json!({"metadata": {"labels": {"internal": "true"}}});
+    let newer = json!({"metadata": {}, "selectedLabels": {"internal": true}});
+    assert_eq!(change(CLUSTER_ROLES, "x", Some(&older), Some(&newer)), Some(Change::Unknown));
+}
+
+#[test]
+fn an_issuer_keeps_only_the_audiences_and_groups_of_both_versions() {
+    let issuer = |audiences: &[&str], mappings: Value| json!({"spec": {"issuer": {"audiences": audiences}, "claimMappings": mappings}});
+    let older = issuer(&["kept", "old"], json!({"groups": {"claim": "groups"}}));
+    assert_eq!(replaced(ISSUERS, &older, &issuer(&["kept", "new"], json!({}))), issuer(&["kept"], json!({})));
+    assert_eq!(change(ISSUERS, "x", Some(&older), Some(&issuer(&["new"], json!({})))), Some(Change::Unknown));
+}
+
+#[test]
 fn required_groups_of_both_versions_hold() {
     let requiring = |groups: &str| json!({"metadata": {"annotations": {REQUIRED_GROUPS: groups}}});
     assert_eq!(replaced(LOGICAL_CLUSTERS, &requiring("a;b"), &requiring("c")), requiring("a,c;b,c"));

@@ -85,10 +85,8 @@ pub(super) async fn enterable<'a>(
         let mut slice = services.policies.candidates(state, user, after.as_ref(), SLICE).await;
         for id in &slice {
             let Some(group) = state.home_of(id).filter(|group| !skipped.contains(*group)) else { continue };
-            // A full copy keeps the old version of a binding whose change it has left out.
-            let is_known = || copy::left_out_of(state, group, id) == 0 || copy::is_whole(state, id);
-            let may_enter = || is_known() && Rights::of(user, &services.policies.held(state, id)).may_enter();
-            if user.is_administrator() || may_enter() {
+            let policy = || services.policies.held_whole(state, id);
+            if user.is_administrator() || policy().is_some_and(|policy| Rights::of(user, &policy).may_enter()) {
                 found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
             }
         }
@@ -166,7 +164,8 @@ pub(super) async fn my_exports(services: &Services, user: &User, query: &Query) 
         if state.count(&exports) == 0 {
             continue;
         }
-        let policy = services.policies.held(&state, &id);
+        let any_policy = || user.is_administrator().then(|| services.policies.held(&state, &id));
+        let Some(policy) = services.policies.held_whole(&state, &id).or_else(any_policy) else { continue };
         for (key, _) in state.list(&exports, None) {
             tokio::task::coop::consume_budget().await;
             let name = key.name();

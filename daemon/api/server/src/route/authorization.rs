@@ -203,7 +203,7 @@ fn public_keys(services: &Services, authenticated: &AuthenticatedRequest<'_>) ->
         }
         Target::Wildcard => return None,
     };
-    Rights::of(user, &services.policies.held(&state, &cluster)).grant(&Action::of(request)).then_some(target)
+    Rights::of(user, &*services.policies.held_whole(&state, &cluster)?).grant(&Action::of(request)).then_some(target)
 }
 
 /// Every daemon authorizes requests for mounted clusters and their agents, so they keep working when the home is down.

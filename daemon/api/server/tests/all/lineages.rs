@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use hanse_api_revocation::review::{Item, Review};
 use hanse_api_server::api::people::{Command, Entry};
 use hanse_base::id::{DaemonId, Revision};
@@ -127,6 +129,115 @@ async fn revocations_in_objects_that_no_region_copies_hold_by_the_journal() {
     assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
     let rules = us.get(&format!("{GLOBEX}{RBAC}/clusterroles/reader")).await.expect(200)["rules"].take();
     assert_eq!(rules, json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["configmaps"]}]));
+}
+
+#[tokio::test]
+async fn a_secret_comes_back_without_the_tokens_that_were_bound_to_it() {
+    let all = world().await;
+    let (us, secrets) = (&all[1], format!("{GLOBEX}{SECRETS}"));
+    us.account_token(GLOBEX).await;
+    let mut uids = Vec::new();
+    for name in ["anchor", "plain"] {
+        let secret = json!({"metadata": {"name": name}, "data": {"key": "dmFsdWU="}});
+        uids.push(us.post(&secrets, &secret).await.expect(201)["metadata"]["uid"].take());
+    }
+    spread(&all).await;
+    let saved = backup(us);
+    let bound_token = async || {
+        let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Secret", "name": "anchor"}}});
+        let path = format!("{GLOBEX}/api/v1/namespaces/default/serviceaccounts/default/token");
+        us.post(&path, &request).await.expect(201)["status"]["token"].as_str().unwrap().to_owned()
+    };
+
+    // The second round ends a token that is bound to the uid which the first restore has given.
+    let mut tokens = Vec::new();
+    for _ in 0..2 {
+        tokens.push(bound_token().await);
+        assert_eq!(status(us, tokens.last().unwrap(), "/api").await, 200);
+        for name in ["anchor", "plain"] {
+            us.delete(&format!("{secrets}/{name}")).await.expect(200);
+        }
+        spread(&all).await;
+        restore(us, &saved);
+        compare_with_all(&all, 1).await;
+        spread(&all).await;
+        for token in &tokens {
+            assert_eq!(status(us, token, "/api").await, 401);
+        }
+        assert_eq!(us.get(&format!("{secrets}/anchor")).await.expect(200)["data"]["key"], "dmFsdWU=");
+        assert_eq!(us.get(&format!("{secrets}/plain")).await.expect(200)["metadata"]["uid"], uids[1]);
+        let found = review(us).await;
+        assert_eq!((found.repeated.len(), texts(&found.undecided)), (1, vec![]));
+    }
+}
+
+#[tokio::test]
+async fn a_role_that_has_left_an_aggregation_stays_out_and_keeps_its_other_labels() {
+    let all = world().await;
+    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
+    let selectors = json!([{"matchLabels": {"example.com/monitoring": "yes"}}]);
+    let sum = json!({"metadata": {"name": "monitoring"}, "aggregationRule": {"clusterRoleSelectors": selectors}});
+    us.post(&roles, &sum).await.expect(201);
+    let mut part = role("part", "list", "", "secrets");
+    part["metadata"]["labels"] = json!({"example.com/monitoring": "yes", "version": "1"});
+    us.post(&roles, &part).await.expect(201);
+    let saved = backup(us);
+
+    let relabelled = json!({"metadata": {"labels": {"example.com/monitoring": null, "version": "2"}}});
+    us.merge(&format!("{roles}/part"), &relabelled).await.expect(200);
+    spread(&all).await;
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    assert_eq!(us.get(&format!("{roles}/part")).await.expect(200)["metadata"]["labels"], json!({"version": "1"}));
+}
+
+#[tokio::test]
+async fn a_role_that_has_shadowed_a_wider_shared_one_is_back() {
+    let all = world().await;
+    let us = &all[1];
+    let shared = role("shared", "list", "", "secrets configmaps");
+    us.post(&format!("/clusters/system:admin{RBAC}/clusterroles"), &shared).await.expect(201);
+    us.grant(GLOBEX, "bob", ACCESS).await;
+    us.grant(GLOBEX, "bob", "shared").await;
+    let saved = backup(us);
+    us.post(&format!("{GLOBEX}{RBAC}/clusterroles"), &role("shared", "list", "", "configmaps")).await.expect(201);
+    spread(&all).await;
+
+    restore(us, &saved);
+    assert_eq!(status(us, "bob", SECRETS).await, 200);
+    compare_with_all(&all, 1).await;
+    assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
+}
+
+#[tokio::test]
+async fn an_issuer_that_a_type_has_lost_and_a_token_that_was_marked_invalid_stay_out() {
+    let all = world().await;
+    let (us, types) = (&all[1], format!("{GLOBEX}/apis/tenancy.kcp.io/v1alpha1/workspacetypes"));
+    let issuers = |names: &[&str]| {
+        let named = Value::from_iter(names.iter().map(|name| json!({"name": name})));
+        json!({"metadata": {"name": "sso"}, "spec": {"authenticationConfigurations": named}})
+    };
+    us.post(&types, &issuers(&["kept", "lost"])).await.expect(201);
+    us.account_token(GLOBEX).await;
+    let secret = json!({
+        "metadata": {"name": "ci", "annotations": {"kubernetes.io/service-account.name": "default"}},
+        "type": "kubernetes.io/service-account-token",
+    });
+    let encoded = us.post(&format!("{GLOBEX}{SECRETS}"), &secret).await.expect(201)["data"]["token"].take();
+    let token = String::from_utf8(STANDARD.decode(encoded.as_str().unwrap()).unwrap()).unwrap();
+    let saved = backup(us);
+
+    us.merge(&format!("{types}/sso"), &issuers(&["kept", "new"])).await.expect(200);
+    let invalid = json!({"metadata": {"labels": {"kubernetes.io/legacy-token-invalid-since": "2026-01-01"}}});
+    us.merge(&format!("{GLOBEX}{SECRETS}/ci"), &invalid).await.expect(200);
+    spread(&all).await;
+    restore(us, &saved);
+    assert_eq!(status(us, &token, "/api").await, 200);
+
+    compare_with_all(&all, 1).await;
+    assert_eq!(status(us, &token, "/api").await, 401);
+    let left = us.get(&format!("{types}/sso")).await.expect(200)["spec"]["authenticationConfigurations"].take();
+    assert_eq!(left, json!([{"name": "kept"}]));
 }
 
 #[tokio::test]
