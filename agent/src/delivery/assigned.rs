@@ -7,6 +7,7 @@ use hanse_delivery::order::{ASSIGNED, REVISION, content};
 use serde_json::{Map, Value};
 
 use super::fields::element_of;
+use crate::kubeconfig::items;
 
 /// The fields of an object without its metadata and status.
 pub(super) fn content_of(object: &Value) -> Value {
@@ -105,16 +106,33 @@ pub(super) fn drop_made_up(result: &mut Value, owned: &Value, held: &Value) {
                     || value.is_object() && held.is_object()
                     || value.is_array() && held.is_array())
         }),
-        Value::Array(list) => {
-            for item in list {
-                let Some((key, owned)) = element_of(item, owned) else { continue };
-                let mut before = held.as_array().into_iter().flatten();
-                let before = before.find(|own| key.iter().all(|(name, value)| own[name] == *value));
+        Value::Array(list) => list.retain_mut(|item| match element_of(item, owned) {
+            // An atomic item has no fields of its own there.
+            Some((_, owned)) if owned.as_object().is_some_and(Map::is_empty) => true,
+            Some((key, owned)) => {
+                let before = items(held).iter().find(|own| key.iter().all(|(name, value)| own[name] == *value));
                 drop_made_up(item, owned, before.unwrap_or(&Value::Null));
+                true
             }
-        }
+            None if !item.is_object() => true,
+            // The request has not changed this item. The cluster may have, or may have added it.
+            None => {
+                let before = predecessor(item, items(held));
+                before.inspect(|before| drop_made_up(item, &Value::Null, before)).is_some()
+            }
+        }),
         _ => {}
     }
+}
+
+/// The item of the earlier list that has this one's name, or else agrees with it in all fields that both have.
+fn predecessor<'a>(item: &Value, held: &'a [Value]) -> Option<&'a Value> {
+    let agrees = |before: &&Value| {
+        let mut fields = before.as_object().into_iter().flatten();
+        fields.all(|(name, value)| item.get(name).is_none_or(|own| own == value))
+    };
+    let is_namesake = |before: &&Value| item["name"].is_string() && before["name"] == item["name"];
+    held.iter().find(agrees).or_else(|| held.iter().find(is_namesake))
 }
 
 #[cfg(test)]
@@ -136,6 +154,23 @@ mod tests {
         stored["spec"]["ports"][0]["nodePort"] = 30004.into();
         assert_eq!(unassigned(&stored)["spec"]["ports"][0], json!({"port": 80, "nodePort": 30004}));
         assert_eq!(written_back(&order, &order, false), order);
+    }
+
+    #[test]
+    fn an_atomic_item_stays_whole_and_an_injected_one_goes() {
+        let mut result = json!({"secrets": [{"name": "pull"}], "containers": [{"name": "main"}, {"name": "proxy"}]});
+        let owned = json!({"f:secrets": {"k:{\"name\":\"pull\"}": {}}, "f:containers": {"k:{\"name\":\"main\"}": {".": {}, "f:name": {}}}});
+        drop_made_up(&mut result, &owned, &Value::Null);
+        assert_eq!(result, json!({"secrets": [{"name": "pull"}], "containers": [{"name": "main"}]}));
+    }
+
+    #[test]
+    fn an_item_that_the_request_has_not_changed_gets_no_port() {
+        let held = json!({"type": "ClusterIP", "ports": [{"port": 80}, {"port": 81}]});
+        let mut result =
+            json!({"type": "NodePort", "ports": [{"port": 80, "nodePort": 32769}, {"port": 81, "nodePort": 32770}]});
+        drop_made_up(&mut result, &json!({"f:type": {}}), &held);
+        assert_eq!(result, json!({"type": "NodePort", "ports": held["ports"]}));
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub(super) struct Facts {
     pub(super) account: Option<String>,
     /// For an autoscaler: `<kind>/<name>` of its target.
     pub(super) scales: Option<String>,
-    /// Whether all pods that it wants are ready.
+    /// Whether all pods that it wants are available: ready for its `minReadySeconds`.
     pub(super) is_ready: bool,
     /// Whether it is a Job that has ended.
     pub(super) is_finished: bool,
@@ -49,8 +49,8 @@ impl Facts {
             account: account.map(str::to_owned),
             scales: target.is_object().then(|| format!("{}/{}", text(&target["kind"]), text(&target["name"]))),
             is_ready: match kind {
-                "Deployment" | "StatefulSet" => has("readyReplicas", &spec["replicas"]),
-                "DaemonSet" => has("numberReady", &status["desiredNumberScheduled"]),
+                "Deployment" | "StatefulSet" => has("availableReplicas", &spec["replicas"]),
+                "DaemonSet" => has("numberAvailable", &status["desiredNumberScheduled"]),
                 _ => true,
             },
             is_finished: end.is_some(),
@@ -85,9 +85,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deployment_is_ready_when_its_controller_has_seen_it_and_all_replicas_are() {
+    fn a_deployment_is_ready_when_its_controller_has_seen_it_and_all_replicas_are_available() {
         for (observed, ready, is_ready) in [(2, 3, true), (1, 3, false), (2, 2, false)] {
-            let status = json!({"observedGeneration": observed, "readyReplicas": ready});
+            let status = json!({"observedGeneration": observed, "readyReplicas": 3, "availableReplicas": ready});
             let deployment = json!({"metadata": {"generation": 2}, "spec": {"replicas": 3}, "status": status});
             assert_eq!(Facts::of(&deployment, "Deployment").is_ready, is_ready);
         }

@@ -7,6 +7,7 @@
 pub mod agent;
 pub(crate) mod binding;
 pub mod decoding;
+mod defaults;
 mod dry_run;
 mod moving;
 pub(crate) mod write;

@@ -13,6 +13,7 @@ use http_body_util::{BodyExt, Limited};
 use serde_json::Value;
 
 use super::Delivery;
+use super::defaults::completed;
 use hanse_api_context::Context;
 use hanse_api_context::services::Services;
 use hanse_api_http::status::{ApiError, Cause, qualified};
@@ -48,7 +49,10 @@ pub(super) async fn judge(
     context.warnings.add(&verdict.warnings);
     expect_accepted(&verdict, context.kind, metadata::name(order))?;
     warnings.extend(verdict.warnings);
-    verdict.content.into_iter().for_each(|content| take_content(order, content));
+    if let Some(judged) = verdict.content {
+        let content = completed(order, judged);
+        take_content(order, content);
+    }
     Ok(())
 }
 
