@@ -10,6 +10,7 @@ use hanse_api_authn::authenticate::Authenticator;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_server::api::Api;
+use hanse_base::clock::Clock;
 use hanse_base::id::{DaemonId, GroupId, RegionName, Revision};
 use hanse_raft::group::{Environment, Group};
 use hanse_store::home::Home;
@@ -71,6 +72,8 @@ pub struct Dependencies {
     pub tokens: String,
     /// The group's environment, including its clock and randomness.
     pub environment: Environment,
+    /// The time by which the rows of deleted workspaces expire.
+    pub expiry_clock: Arc<dyn Clock>,
     /// The running group.
     pub group: Group,
     /// Publishes the group's state.
@@ -110,6 +113,7 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
     let node = Node::new(node::Dependencies {
         config,
         clock: environment.clock,
+        expiry_clock: dependencies.expiry_clock,
         random: environment.random,
         group,
         home,

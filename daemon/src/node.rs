@@ -55,6 +55,7 @@ use crate::peers::lineage_check::LineageCheck;
 use crate::peers::notice_exchange::{Hold, NoticeExchange};
 use crate::peers::peer_server::{OpenStreams, PeerServer};
 use crate::peers::publications::Publications;
+use crate::peers::tombstone_collector::TombstoneCollector;
 use crate::peers::tree_exchange::{Contacts, Source, TreePuller};
 use crate::process::disk_space::Space;
 use crate::process::tasks::SpawnBoxed;
@@ -70,6 +71,8 @@ pub(crate) struct Dependencies {
     pub(crate) config: Arc<Config>,
     /// The time.
     pub(crate) clock: Arc<dyn Clock>,
+    /// The time by which tombstones expire. In a simulation it is ahead, because a run is shorter than their life.
+    pub(crate) expiry_clock: Arc<dyn Clock>,
     /// Randomness.
     pub(crate) random: Arc<dyn Random>,
     /// The running replica of the region's group.
@@ -109,6 +112,7 @@ pub(crate) struct Node {
     /// Backup downloads and workspace restores.
     pub(crate) files: Arc<Files>,
     links: Arc<dyn Transport>,
+    expiry_clock: Arc<dyn Clock>,
     hold: Option<Hold>,
     federation: Arc<dyn Federation>,
     contacts: Contacts,
@@ -191,6 +195,7 @@ impl Node {
             api,
             files,
             links,
+            expiry_clock: dependencies.expiry_clock,
             hold,
             federation,
             contacts,
@@ -246,6 +251,13 @@ impl Node {
             clock: Arc::clone(&self.clock),
         };
         work.spawn_boxed(raiser.run(runner.clone()));
+        let collector = TombstoneCollector {
+            group: self.group.clone(),
+            home: Arc::clone(&home),
+            forwarding: self.forwarding.clone(),
+            clock: Arc::clone(&self.expiry_clock),
+        };
+        work.spawn_boxed(collector.run(stops.work.clone()));
         let puller = TreePuller {
             home,
             forwarding: self.forwarding.clone(),

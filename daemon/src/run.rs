@@ -53,7 +53,6 @@ use crate::members::reconciler::DirectoryUpdater;
 use crate::node::{Dependencies, Node, Stops, Tasks};
 use crate::peers::fence::Restart;
 use crate::peers::region_removal::RegionRemoval;
-use crate::peers::tombstone_collector::TombstoneCollector;
 use crate::process::disk_space::{self, Reserve, Space};
 use crate::process::lock::{LockError, ProcessLock};
 use crate::process::memory::Gauge;
@@ -303,6 +302,7 @@ impl Daemon {
             trust: Trust::Roots(key_files::roots(&config)?),
             notice,
             config,
+            expiry_clock: Arc::clone(&clock),
             clock,
             random,
             group,
@@ -367,8 +367,6 @@ impl Daemon {
         }
         work.spawn_boxed(disk_space::watch(space, reserve, gauge, group.clone(), stop.clone()));
         work.spawn_boxed(guard.run(Arc::clone(&node.home), config.daemon, stop.clone()));
-        let (home, forwarding, clock) = (Arc::clone(&node.home), node.forwarding.clone(), Arc::clone(&node.clock));
-        work.spawn_boxed(TombstoneCollector { group: group.clone(), home, forwarding, clock }.run(stop.clone()));
         work.spawn_boxed(log_position::follow(Arc::clone(config), group.clone(), stop.clone()));
         work.spawn_boxed(lineage::announce(config.region.clone(), group.clone(), mesh.clone(), stop.clone()));
         work.spawn_boxed(Arc::clone(&overview.agreement).run(node.forwarding.clone(), Arc::clone(api), stop.clone()));

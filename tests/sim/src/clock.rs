@@ -29,6 +29,9 @@ pub struct SimClock {
     skew: Skew,
 }
 
+/// A clock that is ahead of another by so many milliseconds.
+pub struct Ahead(pub Arc<dyn Clock>, pub u64);
+
 impl SimClock {
     /// Creates the clocks of a process that starts now. Must be called inside its runtime.
     #[must_use]
@@ -46,5 +49,15 @@ impl Clock for SimClock {
 
     fn monotonic(&self) -> Duration {
         self.start.elapsed()
+    }
+}
+
+impl Clock for Ahead {
+    fn wall_ms(&self) -> u64 {
+        self.0.wall_ms() + self.1
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.0.monotonic()
     }
 }

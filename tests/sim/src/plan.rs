@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use hanse_api_http::limits::WorkspaceLimits;
+use hanse_store::tombstone::KEPT_MS_MIN;
 
 use crate::dice::Dice;
 use crate::disk::DiskMood;
@@ -71,6 +72,8 @@ pub struct Plan {
     pub exports: bool,
     /// The share of machines, per million, that start with a version that reads only the previous format.
     pub older_per_million: u64,
+    /// The rows of deleted workspaces expire so much earlier than in the product.
+    pub expiry_lead_ms: u64,
     /// Objects that clients write to.
     pub objects: u64,
     /// Longest pause between two operations of a client.
@@ -125,12 +128,16 @@ impl Plan {
             think_ms_max: *dice.pick(&[5, 40, 200]),
             exports: has_api && dice.happens(700_000),
             older_per_million: *dice.pick(&[0, 300_000, 700_000]),
+            expiry_lead_ms: 0,
         };
         let mut plan = match shape.layout {
             Some(layout) => sites::spread(plan, layout, shape.daemons),
             None => plan,
         };
         plan.tenants |= shape.tenants == Some(true) && shape.layout == Some(Layout::Standby);
+        if plan.tenants {
+            plan.expiry_lead_ms = KEPT_MS_MIN - *dice.pick(&[0, 0, 5_000, 20_000]);
+        }
         plan.moves &= plan.regions.len() > 1;
         plan.budgets &= shape.budgets == Some(true) || (!plan.tenants && plan.standby().is_none());
         if plan.moves || plan.budgets {

@@ -26,7 +26,7 @@ use http_body_util::BodyExt;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::clock::SimClock;
+use crate::clock::{Ahead, SimClock};
 use crate::dice::SimRandom;
 use crate::links::SimLinks;
 use crate::machine::{Birth, Ended, Spec, Window};
@@ -184,6 +184,7 @@ fn embedded(
         reads_format: spec.reads_format,
         workspaces: if orders.plan.tenants { tenant_limits() } else { WorkspaceLimits::default() },
         tokens: TOKENS.to_owned(),
+        expiry_clock: Arc::new(Ahead(Arc::clone(&environment.clock), orders.plan.expiry_lead_ms)),
         environment,
         group,
         hub,

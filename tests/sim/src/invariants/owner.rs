@@ -69,6 +69,11 @@ impl Owners {
             if before.name != *lineage || before.index >= index {
                 return Ok(());
             }
+            // An owner may forget its tombstone.
+            let was_deleted = |id: &ClusterId| {
+                before.state.tree().get(id).is_some_and(|node| node.row.deleted && node.owner == *group)
+            };
+            self.moved.retain(|id| !was_deleted(id) || state.tree().get(id).is_some());
             if let Some(id) = self.moved.iter().find(|id| state.epoch(id) < before.state.epoch(id)) {
                 return broken("owner", format!("the epoch of {id} falls to {} in {group}", state.epoch(id)));
             }

@@ -87,6 +87,10 @@ pub struct Workspace {
     pub is_lost: bool,
     /// Whether it was restored under its own id. A stale replica then has its tombstone.
     pub is_revived: bool,
+    /// Whether its home has had its tombstone, and has not lost its state since.
+    pub was_buried: bool,
+    /// Whether its home has forgotten that tombstone.
+    pub is_forgotten: bool,
     /// Whether it has an export that claims Secrets.
     pub provides: bool,
     /// Its Secrets.
@@ -207,6 +211,7 @@ impl Model {
         one.former_parents.insert(one.parent.clone());
         one.unsure_parents.clear();
         (one.holds_place, one.awaits_deactivation) = (false, false);
+        (one.was_buried, one.is_forgotten) = (false, false);
         (one.secrets, one.provides) = (saved.secrets.clone(), saved.provides);
         one.inactive_since = saved.inactive_since.map(|_| now);
         (one.is_ordered, one.order_is_open, one.is_lost, one.is_revived) = (!is_sure, !is_sure, false, true);
@@ -251,6 +256,7 @@ impl Model {
             let shared_until = if one.is_ordered { Duration::ZERO } else { self.shared_until };
             let before = then.workspaces.get(id).filter(|before| !before.is_lost);
             one.restore_grants(before, now, shared_until);
+            (one.was_buried, one.is_forgotten) = (false, false);
             // Its row comes from the backup or from some region's copy, so any former parent is possible.
             if before.is_none_or(|before| before.parent != one.parent) || !one.holds_place {
                 one.unsure_parents.extend(one.former_parents.iter().cloned());

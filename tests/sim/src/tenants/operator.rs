@@ -127,6 +127,7 @@ impl Actor {
         let state =
             state.map_err(|error| self.check(broken("kept", format!("a backup cannot be read: {error}")))).ok()?;
         self.check(kept::at_home(&self.model, region, &state));
+        self.note_tombstones(region, &state);
         Some(state)
     }
 

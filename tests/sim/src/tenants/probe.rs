@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use hanse_base::id::ClusterId;
+use hanse_store::state::State;
 use serde_json::Value;
 
 use crate::client::objects::json_of;
@@ -72,6 +74,7 @@ impl Actor {
         }
 
         self.check(named::held(&self.model, region, &forest));
+        self.check(named::stays_deleted(&self.model, region, &forest));
         for (id, parent, name, is_deleted) in forest.nodes {
             let is_shared = self.touched.get(&id).is_none_or(|at| *at < self.model.shared_until);
             let Some((one, parent)) = self.model.workspaces.get_mut(&id).zip(parent) else { continue };
@@ -82,6 +85,22 @@ impl Actor {
         }
         self.count("check who holds each path");
         Some(())
+    }
+
+    /// Notes the tombstones in a state of their home that includes all acknowledged writes, and those that have gone.
+    pub(super) fn note_tombstones(&mut self, region: usize, state: &State) {
+        let mut forgotten = 0;
+        for (id, one) in self.model.workspaces.iter_mut().filter(|(_, one)| one.region == region && one.is_ordered) {
+            match ClusterId::new(id).ok().and_then(|id| state.tree().get(&id)) {
+                Some(node) => one.was_buried = node.row.deleted && node.owner == *state.group(),
+                None if one.was_buried && !one.is_forgotten => {
+                    one.is_forgotten = true;
+                    forgotten += 1;
+                }
+                None => {}
+            }
+        }
+        (0..forgotten).for_each(|_| self.count("forget a tombstone"));
     }
 
     /// Tells the model how far all regions know its changes.
