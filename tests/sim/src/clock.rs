@@ -10,6 +10,12 @@ use tokio::time::Instant;
 /// The wall clock time at the start of a simulation.
 pub const WALL_START_MS: u64 = 1_790_000_000_000;
 
+/// The right wall clock time at a time of the simulation.
+#[must_use]
+pub fn wall_ms(time: Duration) -> u64 {
+    WALL_START_MS.saturating_add(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+}
+
 /// The skew of a machine's wall clock, in milliseconds. It outlives the machine's processes.
 #[derive(Debug, Clone, Default)]
 pub struct Skew(Arc<AtomicI64>);
@@ -18,6 +24,12 @@ impl Skew {
     /// Sets the wall clock ahead, or back.
     pub fn set(&self, ms: i64) {
         self.0.store(ms, Ordering::Relaxed);
+    }
+
+    /// Whether the wall clock is set ahead or back.
+    #[must_use]
+    pub fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed) != 0
     }
 }
 

@@ -10,6 +10,7 @@
 pub mod actor;
 pub mod model;
 
+mod everywhere;
 mod moves;
 mod operator;
 mod people;
@@ -56,6 +57,8 @@ struct Notes {
     disaster: Option<Disaster>,
     /// The disk of the standby at the time when it was stopped.
     standby_disk: Option<SimDisk>,
+    /// Whether a wall clock may ever have been wrong by more than a few milliseconds.
+    clocks_differ: bool,
     counts: Counts,
     is_done: bool,
 }
@@ -94,6 +97,7 @@ pub fn run(
     let mut actor = Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone());
     actor.moves = world.plan.moves.then(|| Dice::new(world.plan.seed).fork("tenants that move"));
     actor.standby = world.plan.standby().map(Standby::Follows);
+    shared.notes().clocks_differ = world.has_wrong_clock();
     world.client(actor.run());
     let mut run = Run { world, chaos, shared, dice };
     let broken = run.all(stop)?;
@@ -148,6 +152,7 @@ impl Run<'_> {
         while self.world.now() < until {
             if is_storm {
                 self.chaos.step(self.world)?;
+                self.shared.notes().clocks_differ |= self.world.has_wrong_clock();
             } else {
                 // As a supervisor does.
                 for end in self.world.ended() {

@@ -337,6 +337,12 @@ impl World {
         self.machines[end].skew.set(ms);
     }
 
+    /// Whether some wall clock is skewed, or drifts by more than a few milliseconds in a run.
+    #[must_use]
+    pub fn has_wrong_clock(&self) -> bool {
+        self.plan.drift_ppm > 100 || self.machines.iter().any(|machine| machine.skew.is_set())
+    }
+
     /// Whether a machine can be damaged permanently while a majority of its group stays intact.
     #[must_use]
     pub fn may_damage(&self, end: End) -> bool {

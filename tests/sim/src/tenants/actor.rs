@@ -36,8 +36,8 @@ pub struct Actor {
     pub(super) dice: Dice,
     pub(super) shared: Shared,
     pub(super) model: Model,
-    /// The last backup of each region, with the model of that moment.
-    pub(super) backups: Vec<Option<(State, Model)>>,
+    /// The last backup of each region.
+    pub(super) backups: Vec<Option<Backup<Model>>>,
     /// The format that each region writes at least.
     pub(super) formats: Vec<u8>,
     /// Users who lost access to a workspace, with the time. Each tries again as soon as the denial must be in effect.
@@ -47,8 +47,8 @@ pub struct Actor {
     pub(super) moves: Option<Dice>,
     /// Decides about the federation's users.
     pub(super) people_dice: Dice,
-    /// The last backup of each workspace in such a run, with its model of that moment.
-    pub(super) archives: BTreeMap<Id, (State, Workspace)>,
+    /// The last backup of each workspace in such a run.
+    pub(super) archives: BTreeMap<Id, Backup<Workspace>>,
     /// The time of the last request that may have changed each workspace's place.
     pub(super) touched: BTreeMap<Id, Duration>,
     /// The first region's standby, in a run that has one.
@@ -60,6 +60,14 @@ pub struct Actor {
     /// The workspaces that hold large schemas.
     bulky: Vec<Id>,
     serial: u64,
+}
+
+/// A state, with the model of that moment.
+#[derive(Clone)]
+pub(super) struct Backup<M> {
+    pub(super) state: State,
+    pub(super) then: M,
+    pub(super) taken: Duration,
 }
 
 /// The outcome of a write.
@@ -142,6 +150,7 @@ impl Actor {
             107..109 => self.forge_row().await.map(|()| "forge a row"),
             109..121 => self.read_in_workspace().await,
             121..125 => self.look_at_console().await,
+            125..127 => self.revoke_everywhere().await,
             _ => self.read_as_provider().await,
         };
         self.model.extend_open_orders();
@@ -246,10 +255,12 @@ impl Actor {
         let (user, name) = (*self.dice.pick(&USERS), self.new_name("grant"));
         let role = json!({"kind": "ClusterRole", "name": "cluster-admin"});
         let grant = json!({"metadata": {"name": name}, "roleRef": role, "subjects": [{"kind": "User", "name": user}]});
+        let sent = self.now();
         let outcome = self.send("POST", (&id, GRANTS), grant).await;
         let is_sure = matches!(outcome, Outcome::Done(_));
         if !matches!(outcome, Outcome::NotDone) {
-            self.workspace(&id)?.grants.insert(name, Grant::new(user, is_sure));
+            let may_be_gone = !is_sure || !self.outlasts_revocations(user, sent);
+            self.workspace(&id)?.grants.insert(name, Grant { may_be_gone, ..Grant::new(user, is_sure) });
         }
         is_sure.then_some(())
     }

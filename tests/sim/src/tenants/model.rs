@@ -19,10 +19,27 @@ pub struct Model {
     pub lost_regions: BTreeMap<usize, Duration>,
     /// The FederationUsers whose creation was acknowledged, oldest first.
     pub people: Vec<Person>,
+    /// The requests of `hanse revoke --all`, oldest first.
+    pub revoked_names: Vec<RevokedName>,
     /// Every living region knows all changes that were acknowledged up to this time.
     pub shared_until: Duration,
     /// The time of the last restore, takeover or loss, until the regions have had the time to compare themselves.
     pub unsettled_since: Option<Duration>,
+}
+
+/// One request of `hanse revoke --all`.
+#[derive(Debug, Clone)]
+pub struct RevokedName {
+    /// Its subject.
+    pub user: &'static str,
+    /// The time when it was sent.
+    pub begun: Duration,
+    /// The time when it has ended.
+    pub ended: Duration,
+    /// Whether every region has done its part, by right clocks. Otherwise it may also end later grants.
+    pub is_complete: bool,
+    /// Whether its record has the right time, and cannot have been lost with a region's state.
+    pub is_recorded: bool,
 }
 
 /// One FederationUser.
@@ -242,6 +259,9 @@ impl Model {
     /// Records that a region's state is lost. If the last such loss has not been compared yet, the two regions may
     /// have been the only witnesses of each other.
     pub fn strike(&mut self, now: Duration) {
+        for revoked in &mut self.revoked_names {
+            revoked.is_recorded &= self.unsettled_since.is_none() && revoked.ended < self.shared_until;
+        }
         if self.unsettled_since.is_some() {
             *self = self.without_witnesses();
         }

@@ -9,6 +9,7 @@ use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_store::backup::{ClusterReader, Saved};
 use hanse_store::format;
 use hanse_store::history::HistoryLimits;
+use hanse_store::key::Key;
 use hanse_store::snapshot;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
@@ -20,7 +21,7 @@ use crate::clock::WALL_START_MS;
 use crate::invariants::{broken, kept};
 use crate::message::{Answer, Call, Forest};
 use crate::tenants::Disaster;
-use crate::tenants::actor::Actor;
+use crate::tenants::actor::{Actor, Backup};
 use crate::tenants::model::Workspace;
 use crate::world::group_of;
 
@@ -30,14 +31,15 @@ impl Actor {
         // An older backup is often kept, so that more has happened since.
         (self.backups[region].is_none() || self.dice.happens(400_000)).then_some(())?;
         let state = self.state(region).await.filter(|state| state.membership().roster().is_some())?;
-        self.backups[region] = Some((state, self.model.without_witnesses()));
+        self.backups[region] = Some(Backup { state, then: self.model.without_witnesses(), taken: self.now() });
         Some(())
     }
 
     pub(super) async fn restore_region(&mut self) -> Option<()> {
         let region = self.region();
         // Its takeover is the disaster of a region with a standby.
-        let (state, then) = self.backups[region].clone().filter(|_| region > 0 || self.standby.is_none())?;
+        let Backup { state, then, .. } =
+            self.backups[region].clone().filter(|_| region > 0 || self.standby.is_none())?;
         self.formats[region] = state.format();
         for one in self.model.workspaces.values_mut() {
             one.order_is_open |= one.is_ordered && state.format() < format::WITH_ORDERS;
@@ -64,21 +66,24 @@ impl Actor {
     /// Extracts a workspace from a region's backup and restores it under a free path in any region.
     pub(super) async fn restore_workspace(&mut self) -> Option<()> {
         let (from, region) = (self.region(), self.region());
-        let (state, then) = self.backups[from].clone()?;
-        let saved: Vec<_> = then.whole().filter(|(_, one)| one.region == from).collect();
+        let Backup { state, then, taken } = self.backups[from].clone()?;
+        let mut saved: Vec<_> = then.whole().filter(|(_, one)| one.region == from).collect();
+        if saved.iter().any(|(_, one)| self.has_revoked_name(one, taken)) {
+            saved.retain(|(_, one)| self.has_revoked_name(one, taken));
+        }
         let (old, one) = (!saved.is_empty()).then(|| *self.dice.pick(&saved))?;
         let ((parent, name), id) = (self.free_place(usize::MAX)?, derived_id(&[self.new_name("copy").as_bytes()]));
+        let mut one = one.clone();
+        let revoked = self.revoked_since(region, taken, &mut one).await?;
+        let (original, target) = (ClusterId::new(old).ok()?, target(&id, &parent, &name)?);
         let (staging, workspaces) =
-            restoration(&state, &ClusterId::new(old).ok()?, target(&id, &parent, &name)?, Renewal::default())?;
+            restoration(&state, &original, target, Renewal::default(), |key, bytes| revoked.strip(key, bytes))?;
         self.submit(region, vec![staging, Operation::CreateStaged(workspaces)]).await?;
         let (id, now) = (id.to_string(), self.now());
         // References to the logical cluster itself now name the new one. Its type still names the old one.
         let chosen = one.chosen.iter().cloned().chain(one.chosen.contains(old).then(|| id.clone())).collect();
         let inactive_since = one.inactive_since.map(|_| now);
-        self.add(
-            &id,
-            Workspace { region, parent, name, chosen, inactive_since, unsure_parents: [].into(), ..one.clone() },
-        );
+        self.add(&id, Workspace { region, parent, name, chosen, inactive_since, unsure_parents: [].into(), ..one });
         Some(())
     }
 
@@ -158,12 +163,14 @@ pub(super) fn target(id: &ClusterId, parent: &str, name: &str) -> Option<Target>
     })
 }
 
-/// The operation that stages the objects of one workspace of a state, and the workspace to create with them.
+/// The operation that stages the objects of one workspace of a state, and the workspace to create with them. `newer` gives
+/// what replaces an object.
 pub(super) fn restoration(
     state: &State,
     cluster: &ClusterId,
     target: Target,
     renewal: Renewal,
+    newer: impl Fn(&Key, &[u8]) -> Option<Vec<u8>>,
 ) -> Option<(Operation, Vec<NewWorkspace>)> {
     let mut bytes = Vec::new();
     state.write_clusters(&state.clusters_from(cluster, false), &mut bytes).ok()?;
@@ -175,6 +182,8 @@ pub(super) fn restoration(
         }
     }
     let (id, plan) = (target.id.clone(), Plan::with(target, clusters, [].into(), renewal).ok()?);
-    let objects = objects.iter().map(|(key, bytes)| plan.object(key, bytes).ok()).collect::<Option<_>>()?;
+    let objects =
+        objects.iter().map(|(key, bytes)| plan.object(key, newer(key, bytes).as_deref().unwrap_or(bytes)).ok());
+    let objects = objects.collect::<Option<_>>()?;
     Some((Operation::Stage(Stage { id, position: 0, objects }), plan.workspaces(WALL_START_MS)))
 }

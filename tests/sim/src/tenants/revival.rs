@@ -10,7 +10,7 @@ use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use hanse_tree::row::Row;
 
-use crate::tenants::actor::Actor;
+use crate::tenants::actor::{Actor, Backup};
 use crate::tenants::operator::{restoration, target};
 use crate::world::group_of;
 
@@ -24,7 +24,8 @@ impl Actor {
             let Some(state) = self.latest(region) else { continue };
             self.formats[region] = self.formats[region].max(state.format());
             for (id, one) in self.model.whole().filter(|(_, one)| one.region == region) {
-                self.archives.insert(id.clone(), (state.clone(), one.without_witnesses()));
+                let backup = Backup { state: state.clone(), then: one.without_witnesses(), taken: self.now() };
+                self.archives.insert(id.clone(), backup);
             }
         }
     }
@@ -49,9 +50,11 @@ impl Actor {
         }
         let kept = vec![(id.clone(), self.tombstone(region, &id)?.epoch)];
         let stage = derived_id(&[self.new_name("stage").as_bytes()]);
-        let (state, saved) = self.archives.get(id.as_str())?.clone();
+        let Backup { state, then: mut saved, taken } = self.archives.get(id.as_str())?.clone();
+        let revoked = self.revoked_since(region, taken, &mut saved).await?;
         let renewal = Renewal { kept: [id.clone()].into(), ..Renewal::default() };
-        let (staging, workspaces) = restoration(&state, &id, target(&stage, &parent, &name)?, renewal)?;
+        let (staging, workspaces) =
+            restoration(&state, &id, target(&stage, &parent, &name)?, renewal, |key, bytes| revoked.strip(key, bytes))?;
         let signer = (saved.region != region).then(|| group_of(saved.region));
         let revival = Operation::Revival(Revival::Restore { stage, workspaces, kept, signer });
         let is_sure = self.submit(region, vec![staging, revival]).await.is_some();
