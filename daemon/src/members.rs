@@ -11,10 +11,11 @@
 //! Raft's status. The state holds join tokens only as hashes. Regions exchange their rosters in tree sessions
 //! (`peers/roster_exchange.rs`).
 //!
-//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`]; sites:
+//! Reading order: [`order`], [`step`], [`reconciler`], [`verbs`], [`own_address`], [`mod@format`], [`empty_start`]; sites:
 //! [`site_keeper`], [`probation`], [`site_verbs`]; joining: [`join_token`], [`join`], and `setup/join.rs` for the
 //! joining side.
 
+pub(crate) mod empty_start;
 pub(crate) mod format;
 pub(crate) mod join;
 pub(crate) mod join_token;
