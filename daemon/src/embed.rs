@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 use crate::config::{Config, group_of};
 use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
+use crate::members::empty_start;
 use crate::node::{self, Node, Stops, Tasks};
 use crate::process::disk_space::Space;
 use crate::replica::home::GroupHome;
@@ -159,6 +160,17 @@ pub fn take_over(
     let succession = Succession { lineage: Some(old), kept, followers: Vec::new(), was_member: true };
     let statement = succession.statement(&config, &before, &known, lineage, member, version);
     Notice::sign(statement, None).map(UnsealedNotice).map_err(wiring)
+}
+
+/// The first state of a region that begins again without a backup, with this daemon as its only member.
+///
+/// # Errors
+/// A [`WiringError`] if the listed daemons do not form a valid federation of several regions.
+pub fn begin_empty(daemon: DaemonId, places: &[DaemonAddress], now_ms: u64) -> Result<State, WiringError> {
+    let config = config(daemon, places)?;
+    let mut state = empty_start::empty_state(&config, None).map_err(wiring)?;
+    state.revive(now_ms, Revision(0), restore::member(&config));
+    Ok(state)
 }
 
 /// Whether a group has committed a notice of the region.

@@ -19,8 +19,13 @@ const FEATURES_FROM: u64 = 13;
 
 /// The limits of the tenant scenario, low enough that a run reaches them.
 #[must_use]
-pub fn tenant_limits() -> WorkspaceLimits {
-    WorkspaceLimits { copy_age_max: COPY_AGE_MAX, copy_bytes_max: 48 << 10, ..WorkspaceLimits::default() }
+pub fn tenant_limits(users_outlast_copy: bool) -> WorkspaceLimits {
+    WorkspaceLimits {
+        users_outlast_copy,
+        copy_age_max: COPY_AGE_MAX,
+        copy_bytes_max: 48 << 10,
+        ..WorkspaceLimits::default()
+    }
 }
 
 /// All parameters that a seed determines.
@@ -74,6 +79,8 @@ pub struct Plan {
     pub older_per_million: u64,
     /// The rows of deleted workspaces expire so much earlier than in the product.
     pub expiry_lead_ms: u64,
+    /// Whether the federation's users count for ever while the region of `root` is away.
+    pub users_outlast_copy: bool,
     /// Objects that clients write to.
     pub objects: u64,
     /// Longest pause between two operations of a client.
@@ -129,6 +136,7 @@ impl Plan {
             exports: has_api && dice.happens(700_000),
             older_per_million: *dice.pick(&[0, 300_000, 700_000]),
             expiry_lead_ms: 0,
+            users_outlast_copy: dice.happens(500_000),
         };
         let mut plan = match shape.layout {
             Some(layout) => sites::spread(plan, layout, shape.daemons),

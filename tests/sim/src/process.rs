@@ -182,7 +182,11 @@ fn embedded(
         site: region_name(orders.plan.site_of(spec.end, spec.region)).to_string(),
         notice: spec.notice.clone(),
         reads_format: spec.reads_format,
-        workspaces: if orders.plan.tenants { tenant_limits() } else { WorkspaceLimits::default() },
+        workspaces: if orders.plan.tenants {
+            tenant_limits(orders.plan.users_outlast_copy)
+        } else {
+            WorkspaceLimits::default()
+        },
         tokens: TOKENS.to_owned(),
         expiry_clock: Arc::new(Ahead(Arc::clone(&environment.clock), orders.plan.expiry_lead_ms)),
         environment,

@@ -11,6 +11,7 @@ pub mod actor;
 pub mod model;
 
 mod everywhere;
+mod lost_root;
 mod moves;
 mod operator;
 mod people;
@@ -67,7 +68,9 @@ struct Notes {
 enum Disaster {
     /// A region is lost, and restored from this backup.
     Restore(usize, Box<State>),
-    /// A region is lost for good.
+    /// A region is lost, and begins again without a backup.
+    EmptyStart(usize),
+    /// A region is lost, until another disaster replaces it.
     Loss(usize),
     /// The standby stops, unless a fault has damaged it.
     Lag(End),
@@ -96,6 +99,7 @@ pub fn run(
     let (concurrency, shared) = ((0..world.plan.regions.len()).map(permit).collect(), Shared::default());
     let mut actor = Actor::new(concurrency, dice.fork("actor"), shared.clone(), world.observer.clone());
     actor.moves = world.plan.moves.then(|| Dice::new(world.plan.seed).fork("tenants that move"));
+    actor.users_outlast_copy = world.plan.users_outlast_copy;
     actor.standby = world.plan.standby().map(Standby::Follows);
     shared.notes().clocks_differ = world.has_wrong_clock();
     world.client(actor.run());
@@ -174,6 +178,7 @@ impl Run<'_> {
     fn strike(&mut self, disaster: Disaster) -> anyhow::Result<()> {
         match disaster {
             Disaster::Restore(region, backup) => self.world.restore_region(region, *backup, &mut self.dice)?,
+            Disaster::EmptyStart(region) => self.world.begin_empty(region, &mut self.dice)?,
             Disaster::Loss(region) => self.world.lose_region(region),
             Disaster::Lag(standby) => {
                 self.shared.notes().standby_disk = self.world.set_aside(standby);

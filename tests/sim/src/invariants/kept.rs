@@ -1,12 +1,13 @@
 //! No workspace or object disappears without a deletion request, apart from the documented losses of a restore.
 
+use hanse_base::id::ClusterId;
 use hanse_store::key::Key;
 use hanse_store::published::CLUSTER_ROLE_BINDINGS;
-use hanse_store::state::State;
+use hanse_store::state::{ROOT, State};
 
 use super::{Broken, broken};
 use crate::message::Forest;
-use crate::tenants::model::Model;
+use crate::tenants::model::{Model, Root};
 
 /// Checks the tree of any replica, however stale: every tombstone needs a deletion request.
 ///
@@ -42,6 +43,19 @@ pub fn at_home(model: &Model, region: usize, state: &State) -> Result<(), Broken
         }
     }
     Ok(())
+}
+
+/// Checks a state of a region that includes all acknowledged writes.
+///
+/// # Errors
+/// `root` has lost its objects without the mark `ContentLost`, or has the mark without a loss.
+pub fn root_is_marked(model: &Model, state: &State) -> Result<(), Broken> {
+    let Some(root) = ClusterId::new(ROOT).ok().filter(|root| state.cluster(root).is_some()) else { return Ok(()) };
+    match (model.root, state.is_content_lost(&root)) {
+        (Root::Lost, false) => broken("kept", "root has lost its objects, and is not marked".to_owned()),
+        (Root::Intact | Root::Restored(_), true) => broken("kept", "root is marked, and has lost nothing".to_owned()),
+        _ => Ok(()),
+    }
 }
 
 /// Checks a workspace deletion that was acknowledged while all regions had the same tree.

@@ -34,7 +34,9 @@ impl Moment {
         self.calm_from.is_some_and(|calm| self.at >= change.max(calm) + SPREAD)
     }
 
-    fn outlives_copy(self, since: Duration) -> bool {
+    /// Whether a copy that was last confirmed at that time is too old by now.
+    #[must_use]
+    pub fn outlives_copy(self, since: Duration) -> bool {
         self.at >= since + COPY_AGE_MAX + SLACK
     }
 }

@@ -53,6 +53,10 @@ pub struct Actor {
     pub(super) touched: BTreeMap<Id, Duration>,
     /// The first region's standby, in a run that has one.
     pub(super) standby: Option<Standby>,
+    /// The daemons' setting of this name.
+    pub(super) users_outlast_copy: bool,
+    /// The last backup of the first region before its empty start.
+    pub(super) root_backup: Option<Backup<Model>>,
     /// The types in `root`, each with the provider that its path named.
     types: Vec<(String, Id)>,
     /// Paths that a move of unknown outcome named. That move could still hit a workspace that takes such a path.
@@ -97,6 +101,8 @@ impl Actor {
             archives: BTreeMap::new(),
             touched: BTreeMap::new(),
             standby: None,
+            users_outlast_copy: false,
+            root_backup: None,
             types,
             unsure_places,
             bulky,
@@ -151,6 +157,8 @@ impl Actor {
             109..121 => self.read_in_workspace().await,
             121..125 => self.look_at_console().await,
             125..127 => self.revoke_everywhere().await,
+            127 => self.lose_root().await,
+            128..131 => self.restore_root().await,
             _ => self.read_as_provider().await,
         };
         self.model.extend_open_orders();

@@ -21,10 +21,26 @@ pub struct Model {
     pub people: Vec<Person>,
     /// The requests of `hanse revoke --all`, oldest first.
     pub revoked_names: Vec<RevokedName>,
+    /// What has become of the objects of `root`.
+    pub root: Root,
     /// Every living region knows all changes that were acknowledged up to this time.
     pub shared_until: Duration,
     /// The time of the last restore, takeover or loss, until the regions have had the time to compare themselves.
     pub unsettled_since: Option<Duration>,
+}
+
+/// The objects of `root`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Root {
+    /// Its region has never begun empty.
+    #[default]
+    Intact,
+    /// Its region has begun empty, and no request has tried to restore it.
+    Lost,
+    /// A request may have restored it, or accepted the loss.
+    Unsure,
+    /// A request has done so, at this time.
+    Restored(Duration),
 }
 
 /// One request of `hanse revoke --all`.
@@ -55,6 +71,8 @@ pub struct Person {
     pub added: Duration,
     /// Whether a removal of unknown outcome has named it, or a restore may have lost it.
     pub is_unsure: bool,
+    /// The time since which the home of `root` lacks it, while the other regions had it. It can be taken back.
+    pub lost: Option<Duration>,
     /// Its first acknowledged removal.
     pub removal: Option<Removal>,
 }
@@ -72,7 +90,13 @@ impl Person {
     /// Whether its token must count.
     #[must_use]
     pub fn is_welcome(&self) -> bool {
-        !self.is_unsure && self.removal.is_none()
+        !self.is_unsure && self.removal.is_none() && self.lost.is_none()
+    }
+
+    /// Whether its token must not count, and `hanse user restore` must take it back.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        !self.is_unsure && self.removal.is_none() && self.lost.is_some()
     }
 }
 
@@ -213,6 +237,16 @@ impl Model {
         }
     }
 
+    /// Whether the other regions would give their copies of `root` to a new lineage. They give none while it is lost.
+    #[must_use]
+    pub fn has_witnesses_of_root(&self) -> bool {
+        match self.root {
+            Root::Intact => true,
+            Root::Lost | Root::Unsure => false,
+            Root::Restored(at) => at < self.shared_until,
+        }
+    }
+
     /// Extends the open deletions to their new descendants.
     pub fn extend_open_orders(&mut self) {
         let open = self.workspaces.iter().filter(|(_, one)| one.order_is_open).map(|(id, _)| id.clone());
@@ -271,6 +305,9 @@ impl Model {
     /// Records that a region continues from the state that it had when the model was `then`. Changes only what
     /// `docs/operate/review.md` documents: what the other regions know of refusals and places stays.
     pub fn restore(&mut self, region: usize, then: &Self, now: Duration) {
+        if region == 0 {
+            self.root = then.root;
+        }
         for (id, one) in self.workspaces.iter_mut().filter(|(_, one)| one.region == region) {
             // The copies of a deleted workspace are gone, and the journal promises nothing beside full copies.
             let shared_until = if one.is_ordered { Duration::ZERO } else { self.shared_until };

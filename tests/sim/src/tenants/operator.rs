@@ -132,6 +132,7 @@ impl Actor {
         let state =
             state.map_err(|error| self.check(broken("kept", format!("a backup cannot be read: {error}")))).ok()?;
         self.check(kept::at_home(&self.model, region, &state));
+        self.check(kept::root_is_marked(&self.model, &state));
         self.note_tombstones(region, &state);
         Some(state)
     }

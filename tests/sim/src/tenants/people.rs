@@ -25,6 +25,7 @@ impl Actor {
             7..30 => self.try_token().await,
             30..32 => self.rotate_token().await,
             32..35 => self.apply_old_manifest().await,
+            35..37 => self.take_people_back().await,
             _ => None,
         };
         self.count(verb?);
@@ -42,7 +43,15 @@ impl Actor {
         let token = token(&name, &Sha256::digest(self.new_name("secret")).into());
         let object = json!({"metadata": {"name": name}, "spec": {"tokenHash": digits(&Sha256::digest(&token))}});
         let uid = self.done("POST", ("root", USERS), object).await?["metadata"]["uid"].as_str()?.to_owned();
-        self.model.people.push(Person { name, token, uid, added: self.now(), is_unsure: false, removal: None });
+        self.model.people.push(Person {
+            name,
+            token,
+            uid,
+            added: self.now(),
+            is_unsure: false,
+            lost: None,
+            removal: None,
+        });
         Some(if reused.is_some() { "add a user under a reused name" } else { "add a user" })
     }
 
@@ -137,9 +146,16 @@ impl Actor {
     /// Records that a region's state is lost, or is about to be replaced by that of a backup.
     pub(super) fn forget_people_of(&mut self, region: usize, saved: &[Person]) {
         let (moment, living) = (self.moment(self.now()), self.living_regions());
+        let is_settled = self.model.unsettled_since.is_none();
+        let has_witnesses = is_settled && self.model.has_witnesses_of_root();
         for person in &mut self.model.people {
-            let before = saved.iter().find(|before| before.uid == person.uid);
-            person.is_unsure |= region == 0 && before.is_none();
+            // The next review lacks the lost users of the last one.
+            person.is_unsure |= person.lost.is_some() && (region == 0 || !is_settled);
+            let is_saved = saved.iter().any(|before| before.uid == person.uid && before.lost.is_none());
+            if region == 0 && !is_saved {
+                person.is_unsure |= !has_witnesses || person.added >= self.model.shared_until;
+                person.lost = Some(moment.at);
+            }
             let Some(removal) = &mut person.removal else { continue };
             if !removal.holders.is_empty() && moment.is_calm_since(removal.at) {
                 removal.holders.extend(&living);

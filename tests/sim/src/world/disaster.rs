@@ -14,7 +14,7 @@ use hanse_store::state::State;
 use hansed::embed;
 use hansed::replica::home::StoreMachine;
 
-use crate::clock::WALL_START_MS;
+use crate::clock::wall_ms;
 use crate::dice::Dice;
 use crate::disk::SimDisk;
 use crate::invariants::fence::Takeover;
@@ -52,13 +52,36 @@ impl World {
         self.wire
             .note(region as u64 + 3000, || format!("region {region} is restored to revision {}", state.revision()));
         let end = self.neighbours(self.clients_of(region))[0];
+        self.revive(end, &mut state)?;
+        self.replace_region(end, state, dice)
+    }
+
+    /// Loses a region and begins it again without a backup, like [`World::restore_region`].
+    ///
+    /// # Errors
+    /// The federation has one region, or a runtime cannot be built.
+    pub fn begin_empty(&mut self, region: usize, dice: &mut Dice) -> anyhow::Result<()> {
+        self.lose_region(region);
+        self.wire.note(region as u64 + 5000, || format!("region {region} begins empty"));
+        let (end, places) = (self.neighbours(self.clients_of(region))[0], process::places(&self.plan, &self.regions));
+        let state = embed::begin_empty(self.machines[end].spec.daemon, &places, wall_ms(self.now))?;
+        self.replace_region(end, state, dice)
+    }
+
+    /// Turns a backup into the first state of a new lineage, whose only member is this machine.
+    pub(super) fn revive(&self, end: End, state: &mut State) -> anyhow::Result<()> {
+        let own = state.membership().roster().and_then(|roster| roster.member(self.machines[end].spec.daemon));
+        let own = own.context("the backup names the region's first daemon")?.clone();
+        state.revive(wall_ms(self.now), Revision(0), own);
+        Ok(())
+    }
+
+    /// Starts the new lineage of a lost region.
+    fn replace_region(&mut self, end: End, state: State, dice: &mut Dice) -> anyhow::Result<()> {
         for set in [&mut self.damaged, &mut self.refusing, &mut self.forgetful] {
             set.remove(&end);
         }
-        let (machine, now_ms) = (&mut self.machines[end], WALL_START_MS + u64::try_from(self.now.as_millis())?);
-        let own = state.membership().roster().and_then(|roster| roster.member(machine.spec.daemon));
-        let own = own.context("the backup names the region's first daemon")?.clone();
-        state.revive(now_ms, Revision(0), own);
+        let (machine, now_ms) = (&mut self.machines[end], wall_ms(self.now));
         machine.spec.lineage = GroupId::new(&format!("{}-{now_ms}", machine.spec.group))?;
         (machine.spec.reads_format, machine.spec.position) = (format::NEWEST, None);
         self.begin_anew(end, state, (Term(now_ms / 1000), LogIndex(1)), dice)
@@ -95,7 +118,7 @@ impl World {
     pub fn take_over(&mut self, end: End, dice: &mut Dice) -> anyhow::Result<Takeover> {
         self.kill(end);
         let places = process::places(&self.plan, &self.regions);
-        let (machine, now_ms) = (&mut self.machines[end], WALL_START_MS + u64::try_from(self.now.as_millis())?);
+        let (machine, now_ms) = (&mut self.machines[end], wall_ms(self.now));
         machine.spec.position = None;
         let config = process::config(&machine.spec, &self.plan, [machine.spec.daemon].into());
         let (store, mut kept) = (Machine::new(machine.spec.group.clone()), Revision(0));
