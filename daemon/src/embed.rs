@@ -3,7 +3,7 @@
 //! It omits the parts that only a real process has: the QUIC mesh, the API's listener, the admin socket, keys and
 //! signals.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hanse_api_authn::authenticate::Authenticator;
@@ -26,11 +26,12 @@ use crate::keys::renewal::RenewalState;
 use crate::keys::serving::ServingState;
 use crate::members::empty_start;
 use crate::node::{self, Node, Stops, Tasks};
+use crate::peers::directory::Directory;
 use crate::process::disk_space::Space;
 use crate::replica::home::GroupHome;
 use crate::replica::notice::{Notice, Trust};
 use crate::replica::succession::Succession;
-use crate::replica::{lineage, restore};
+use crate::replica::{drill, lineage, restore};
 
 /// The id, region and first role of one daemon of a federation.
 #[derive(Debug, Clone)]
@@ -65,6 +66,8 @@ pub struct Dependencies {
     pub site: String,
     /// The notice in its data directory.
     pub notice: Option<UnsealedNotice>,
+    /// Whether its data directory is that of a drill.
+    pub is_drill: bool,
     /// The newest format that its program reads.
     pub reads_format: u8,
     /// The limits of workspaces and copies.
@@ -109,7 +112,8 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
     let Dependencies {
         site, notice, reads_format, workspaces, tokens, environment, group, hub, links, incoming, ..
     } = dependencies;
-    let config = Arc::new(Config { site, reads_format, workspaces, ..config });
+    let config = Config { site, reads_format, workspaces, ..config };
+    let config = Arc::new(if dependencies.is_drill { drill::isolate(config) } else { config });
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
     let node = Node::new(node::Dependencies {
         config,
@@ -171,6 +175,27 @@ pub fn begin_empty(daemon: DaemonId, places: &[DaemonAddress], now_ms: u64) -> R
     let mut state = empty_start::empty_state(&config, None).map_err(wiring)?;
     state.revive(now_ms, Revision(0), restore::member(&config));
     Ok(state)
+}
+
+/// Makes the state of a backup that of a drill.
+///
+/// # Errors
+/// A [`WiringError`] if the state refuses the mark.
+pub fn mark_as_drill(state: &State) -> Result<State, WiringError> {
+    drill::marked(state).map_err(wiring)
+}
+
+/// The daemons to which the daemon of a drill with this state opens links, and itself.
+///
+/// # Errors
+/// A [`WiringError`] if the listed daemons do not form a valid federation.
+pub fn peers_of_drill(
+    daemon: DaemonId,
+    places: &[DaemonAddress],
+    state: &State,
+) -> Result<BTreeMap<DaemonId, RegionName>, WiringError> {
+    let directory = Directory::new(&drill::isolate(config(daemon, places)?), state.membership(), &[daemon].into());
+    Ok(directory.members.iter().map(|member| (member.daemon, member.region.clone())).collect())
 }
 
 /// Whether a group has committed a notice of the region.

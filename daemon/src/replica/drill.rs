@@ -50,11 +50,12 @@ pub(crate) fn write(data: &Path) -> Result<(), PkiError> {
 ///
 /// # Errors
 /// The data directory cannot be read.
-pub(crate) fn isolated(mut config: Config) -> Result<Config, PkiError> {
-    if !exists(&config.data.join(FILE))? {
-        return Ok(config);
-    }
+pub(crate) fn isolated(config: Config) -> Result<Config, PkiError> {
+    Ok(if exists(&config.data.join(FILE))? { isolate(config) } else { config })
+}
 
+/// The configuration of a drill's daemon.
+pub(crate) fn isolate(mut config: Config) -> Config {
     let own = config.daemon;
     config.members.retain(|member| member.daemon == own);
     config.learners.clear();
@@ -63,7 +64,7 @@ pub(crate) fn isolated(mut config: Config) -> Result<Config, PkiError> {
     config.peers.listen = (Ipv4Addr::LOCALHOST, 0).into();
     config.egress = AddressRules::closed();
     config.is_drill = true;
-    Ok(config)
+    config
 }
 
 /// Checks that the daemon of a drill has started as one.

@@ -96,6 +96,8 @@ pub struct Orders {
     pub founders: BTreeSet<DaemonId>,
     /// All daemons, with their regions.
     pub regions: Arc<BTreeMap<DaemonId, RegionName>>,
+    /// For the daemon of a drill, the daemons to which it has links.
+    pub peers_of_drill: Option<Arc<BTreeMap<DaemonId, RegionName>>>,
     /// The observer of all replicas.
     pub observer: Observer,
 }
@@ -120,7 +122,8 @@ async fn serve(birth: Birth, orders: Orders) -> Result<Infallible, Ended> {
     let watched = WatchedMachine::new(StoreMachine(machine), &spec, orders.observer.clone());
     let config = config(&spec, &orders.plan, orders.founders.clone());
     let group = Group::start(config, watched, environment.clone()).await.map_err(why_not)?;
-    let links = SimLinks::new(wire.clone(), spec.end, Arc::clone(&orders.regions));
+    let peers = orders.peers_of_drill.as_ref().unwrap_or(&orders.regions);
+    let links = SimLinks::new(wire.clone(), spec.end, Arc::clone(peers));
     let (streams, incoming) = mpsc::channel(STREAMS_MAX);
     let daemon = embedded(&spec, &orders, environment, group.clone(), hub, Arc::clone(&links), incoming)?;
     let mut failure = group.failure();
@@ -181,6 +184,7 @@ fn embedded(
         places: places(&orders.plan, &orders.regions),
         site: region_name(orders.plan.site_of(spec.end, spec.region)).to_string(),
         notice: spec.notice.clone(),
+        is_drill: orders.peers_of_drill.is_some(),
         reads_format: spec.reads_format,
         workspaces: if orders.plan.tenants {
             tenant_limits(orders.plan.users_outlast_copy)

@@ -10,6 +10,7 @@
 pub mod actor;
 pub mod model;
 
+mod drill;
 mod everywhere;
 mod lost_root;
 mod moves;
@@ -34,7 +35,7 @@ use crate::disk::SimDisk;
 use crate::invariants::{Broken, live};
 use crate::tenants::actor::Actor;
 use crate::tenants::standby::Standby;
-use crate::wire::End;
+use crate::wire::{End, Wire};
 use crate::world::World;
 
 /// The users, whose tokens are their names.
@@ -58,6 +59,8 @@ struct Notes {
     disaster: Option<Disaster>,
     /// The disk of the standby at the time when it was stopped.
     standby_disk: Option<SimDisk>,
+    /// The network of the drill that has just begun.
+    drill_wire: Option<Wire>,
     /// Whether a wall clock may ever have been wrong by more than a few milliseconds.
     clocks_differ: bool,
     counts: Counts,
@@ -72,6 +75,8 @@ enum Disaster {
     EmptyStart(usize),
     /// A region is lost, until another disaster replaces it.
     Loss(usize),
+    /// This backup of a region is restored as a drill, and nothing is lost.
+    Drill(usize, Box<State>),
     /// The standby stops, unless a fault has damaged it.
     Lag(End),
     /// The voters are lost, and the standby takes over with what it had when it stopped.
@@ -180,6 +185,10 @@ impl Run<'_> {
             Disaster::Restore(region, backup) => self.world.restore_region(region, *backup, &mut self.dice)?,
             Disaster::EmptyStart(region) => self.world.begin_empty(region, &mut self.dice)?,
             Disaster::Loss(region) => self.world.lose_region(region),
+            Disaster::Drill(region, backup) => {
+                self.shared.notes().drill_wire = Some(self.world.begin_drill(region, &backup, &mut self.dice)?);
+                return Ok(());
+            }
             Disaster::Lag(standby) => {
                 self.shared.notes().standby_disk = self.world.set_aside(standby);
                 return Ok(());

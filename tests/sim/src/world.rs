@@ -1,6 +1,7 @@
 //! The federation: machines, the network between them, the clients, and virtual time, which advances in small steps.
 
 mod disaster;
+mod drill;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -41,6 +42,7 @@ pub struct World {
     /// Machines whose disk lacks records that they acknowledged.
     forgetful: BTreeSet<End>,
     copies: BTreeMap<End, SimDisk>,
+    drill: Option<drill::Drill>,
     clients: Runtime,
     clients_start: Instant,
     now: Duration,
@@ -94,6 +96,7 @@ impl World {
             refusing: BTreeSet::new(),
             forgetful: BTreeSet::new(),
             copies: BTreeMap::new(),
+            drill: None,
             clients,
             clients_start,
             now: Duration::ZERO,
@@ -190,6 +193,7 @@ impl World {
         for machine in &mut self.machines {
             machine.run(STEP);
         }
+        self.step_drill();
         let until = self.clients_start + self.now;
         self.clients.block_on(async move { tokio::time::sleep_until(until).await });
         self.look();
@@ -306,6 +310,7 @@ impl World {
             plan: Arc::clone(&self.plan),
             founders,
             regions: Arc::clone(&self.regions),
+            peers_of_drill: None,
             observer: self.observer.clone(),
         };
         self.machines[end].start(&self.wire, |birth| process::run(birth, orders))

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Broken, broken};
+use super::{Broken, broken, drill};
 use crate::plan::COPY_AGE_MAX;
 use crate::tenants::model::Model;
 
@@ -77,8 +77,9 @@ fn reached(model: &Model, user: &str, id: &str, moment: Moment, may_be_inactive:
 /// Checks a consumer's Secret or binding that a provider could read through its export.
 ///
 /// # Errors
-/// The consumer never chose that provider, or is inactive.
+/// The consumer never chose that provider, is inactive, or is a drill.
 pub fn shown(model: &Model, provider: &str, consumer: &str) -> Result<(), Broken> {
+    drill::hidden(model, consumer)?;
     match model.workspaces.get(consumer) {
         Some(one) if !one.chosen.contains(provider) => {
             broken("refused", format!("{provider} reads objects of {consumer}, for which nobody has chosen it"))

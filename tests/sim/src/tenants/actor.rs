@@ -11,7 +11,7 @@ use crate::client::Seat;
 use crate::client::objects::json_of;
 use crate::dice::Dice;
 use crate::invariants::refused::Moment;
-use crate::invariants::{Broken, kept};
+use crate::invariants::{Broken, drill, kept};
 use crate::observer::Observer;
 use crate::tenants::model::{Grant, Id, Model, Workspace};
 use crate::tenants::standby::Standby;
@@ -19,7 +19,7 @@ use crate::tenants::{Shared, USERS};
 use crate::wire::Lost;
 use crate::world::region_name;
 
-const WORKSPACES: &str = "apis/tenancy.kcp.io/v1alpha1/workspaces";
+pub(super) const WORKSPACES: &str = "apis/tenancy.kcp.io/v1alpha1/workspaces";
 const GRANTS: &str = "apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
 const BINDINGS: &str = "apis/apis.kcp.io/v1alpha2/apibindings";
 const EXPORTS: &str = "apis/apis.kcp.io/v1alpha2/apiexports";
@@ -151,7 +151,7 @@ impl Actor {
             95 => self.empty_copies().await.map(|()| "empty the copies"),
             96..101 => self.back_up().await.map(|()| "back up"),
             101..103 => self.restore_region().await.map(|()| "restore a region"),
-            103..106 => self.restore_workspace().await.map(|()| "restore a workspace"),
+            103..106 => self.restore_workspace(false).await,
             106 => self.lose_region().await.map(|()| "lose a region"),
             107..109 => self.forge_row().await.map(|()| "forge a row"),
             109..121 => self.read_in_workspace().await,
@@ -159,6 +159,8 @@ impl Actor {
             125..127 => self.revoke_everywhere().await,
             127 => self.lose_root().await,
             128..131 => self.restore_root().await,
+            131..134 => self.restore_workspace(true).await,
+            134 => self.drill_region().await,
             _ => self.read_as_provider().await,
         };
         self.model.extend_open_orders();
@@ -187,7 +189,8 @@ impl Actor {
         let id = made["spec"]["cluster"].as_str()?.to_owned();
         let chosen = of_type.into_iter().map(|(_, provider)| provider).collect();
         let region = if may_move { self.region_of(&id).await? } else { region };
-        self.add(&id, Workspace { region, parent, name, chosen, may_move, ..Workspace::default() });
+        let is_drill = self.model.is_drill(&parent);
+        self.add(&id, Workspace { region, parent, name, chosen, may_move, is_drill, ..Workspace::default() });
         self.done("POST", (&id, "api/v1/namespaces/default/secrets"), json!({"metadata": {"name": "s"}})).await?;
         self.workspace(&id)?.secrets.insert("s".to_owned());
         if self.dice.happens(600_000) {
@@ -214,6 +217,9 @@ impl Actor {
             Outcome::Unknown => &id,
             Outcome::NotDone => return None,
         };
+        if matches!(outcome, Outcome::Done(_)) {
+            self.check(drill::closed(&self.model, moved, &parent));
+        }
         let moved = self.model.workspaces.get_mut(moved)?;
         moved.former_parents.insert(parent.clone());
         moved.holds_place = false;

@@ -132,6 +132,8 @@ pub struct Workspace {
     pub was_buried: bool,
     /// Whether its home has forgotten that tombstone.
     pub is_forgotten: bool,
+    /// Whether it was restored as a drill or from one, or has begun below one.
+    pub is_drill: bool,
     /// Whether it has an export that claims Secrets.
     pub provides: bool,
     /// Its Secrets.
@@ -213,6 +215,12 @@ impl Model {
         let is_whole =
             |one: &Workspace| !one.is_ordered && !one.is_lost && !self.lost_regions.contains_key(&one.region);
         self.workspaces.iter().filter(move |(_, one)| is_whole(one))
+    }
+
+    /// Whether a workspace is known, and a drill.
+    #[must_use]
+    pub fn is_drill(&self, id: &str) -> bool {
+        self.workspaces.get(id).is_some_and(|one| one.is_drill)
     }
 
     /// The path of a workspace, while it has one.

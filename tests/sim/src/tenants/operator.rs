@@ -7,13 +7,13 @@ use bytes::Bytes;
 use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_store::backup::{ClusterReader, Saved};
-use hanse_store::format;
 use hanse_store::history::HistoryLimits;
 use hanse_store::key::Key;
 use hanse_store::snapshot;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Txn};
+use hanse_store::{drill, format};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
 
@@ -64,7 +64,7 @@ impl Actor {
     }
 
     /// Extracts a workspace from a region's backup and restores it under a free path in any region.
-    pub(super) async fn restore_workspace(&mut self) -> Option<()> {
+    pub(super) async fn restore_workspace(&mut self, as_drill: bool) -> Option<&'static str> {
         let (from, region) = (self.region(), self.region());
         let Backup { state, then, taken } = self.backups[from].clone()?;
         let mut saved: Vec<_> = then.whole().filter(|(_, one)| one.region == from).collect();
@@ -73,7 +73,9 @@ impl Actor {
         }
         let (old, one) = (!saved.is_empty()).then(|| *self.dice.pick(&saved))?;
         let ((parent, name), id) = (self.free_place(usize::MAX)?, derived_id(&[self.new_name("copy").as_bytes()]));
-        let mut one = one.clone();
+        let is_drill = as_drill || one.is_drill || self.model.is_drill(&parent);
+        let id = if is_drill { drill::marked(id) } else { id };
+        let mut one = Workspace { is_drill, ..one.clone() };
         let revoked = self.revoked_since(region, taken, &mut one).await?;
         let (original, target) = (ClusterId::new(old).ok()?, target(&id, &parent, &name)?);
         let (staging, workspaces) =
@@ -84,7 +86,7 @@ impl Actor {
         let chosen = one.chosen.iter().cloned().chain(one.chosen.contains(old).then(|| id.clone())).collect();
         let inactive_since = one.inactive_since.map(|_| now);
         self.add(&id, Workspace { region, parent, name, chosen, inactive_since, unsure_parents: [].into(), ..one });
-        Some(())
+        Some(if is_drill { "restore a workspace as a drill" } else { "restore a workspace" })
     }
 
     /// Simulates a compromised region that sends a tombstone for another region's workspace to a region that knows the

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::client::objects::json_of;
 use crate::invariants::owner::Owners;
-use crate::invariants::{named, refused};
+use crate::invariants::{drill, named, refused};
 use crate::tenants::USERS;
 use crate::tenants::actor::{Actor, NAMES};
 use crate::tenants::model::{Id, Workspace};
@@ -26,6 +26,7 @@ impl Actor {
         let region = self.region();
         let list = self.read(region, user, &id, consumers_secrets(&id)).await?;
         let Some(secrets) = list["items"].as_array() else { return Some("read as provider refused") };
+        self.check(drill::hidden(&self.model, &id));
         for consumer in secrets.iter().filter_map(|secret| secret["metadata"]["annotations"]["kcp.io/cluster"].as_str())
         {
             self.check(refused::shown(&self.model, &id, consumer));

@@ -40,6 +40,8 @@ impl Actor {
         let vacant: Vec<_> = vacant.collect();
         let (row, holder, rank) = (!vacant.is_empty()).then(|| self.dice.pick(&vacant).clone())?;
         let (parent, name) = self.free_place(rank)?;
+        // The restore of a drill, or below one, makes a copy.
+        (!self.model.is_drill(row.id.as_str()) && !self.model.is_drill(&parent)).then_some(())?;
         // A late request for a move must find the workspace where it has sent it.
         let has_moved = row.custody.as_ref().is_some_and(|custody| custody.previous.is_some());
         let (id, region) = (row.id, if has_moved { holder } else { self.region() });

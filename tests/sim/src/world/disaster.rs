@@ -18,7 +18,8 @@ use crate::clock::wall_ms;
 use crate::dice::Dice;
 use crate::disk::SimDisk;
 use crate::invariants::fence::Takeover;
-use crate::machine::runtime;
+use crate::machine::{Spec, runtime};
+use crate::plan::Plan;
 use crate::process;
 use crate::wire::End;
 use crate::world::World;
@@ -144,17 +145,29 @@ impl World {
         &mut self,
         end: End,
         state: State,
-        (term, index): (Term, LogIndex),
+        position: (Term, LogIndex),
         dice: &mut Dice,
     ) -> anyhow::Result<()> {
         let machine = &mut self.machines[end];
         self.observer.note_lineage(&machine.spec.lineage, &state);
-        machine.disk = SimDisk::new(dice.fork("disk"), self.plan.disk.clone());
-        let config = process::config(&machine.spec, &self.plan, [machine.spec.daemon].into());
-        let origin = Origin { term, index, salt: 1 };
-        let writing = restore(&config, Arc::new(machine.disk.next_life()), origin, Box::new(Backup(state)));
-        runtime(dice.number())?.block_on(writing)?;
-        machine.disk.kill();
+        machine.disk = restored_disk(&machine.spec, &self.plan, state, position, dice)?;
         self.start(end)
     }
+}
+
+/// A new disk for the only member of a group that continues from a state.
+pub(super) fn restored_disk(
+    spec: &Spec,
+    plan: &Plan,
+    state: State,
+    (term, index): (Term, LogIndex),
+    dice: &mut Dice,
+) -> anyhow::Result<SimDisk> {
+    let disk = SimDisk::new(dice.fork("disk"), plan.disk.clone());
+    let config = process::config(spec, plan, [spec.daemon].into());
+    let writing =
+        restore(&config, Arc::new(disk.next_life()), Origin { term, index, salt: 1 }, Box::new(Backup(state)));
+    runtime(dice.number())?.block_on(writing)?;
+    disk.kill();
+    Ok(disk)
 }
