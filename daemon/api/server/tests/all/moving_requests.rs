@@ -7,6 +7,7 @@ use futures_util::FutureExt;
 use hanse_api_http::federation::{ClientCredentials, ForwardedRequest, Purpose, Secret};
 use hanse_api_http::limits::{DELETE_BATCH_MAX, HOPS_MAX};
 use hanse_base::id::{ClusterId, Epoch, Revision};
+use hanse_runner::reconciler::Reconciler;
 use hanse_store::format;
 use hanse_store::handover::{Handover, Page, Step};
 use hanse_store::home::{Home, HomeError};
@@ -409,4 +410,25 @@ async fn the_shard_that_a_workspace_names_is_listed_also_after_root_has_moved() 
     expect_shards(["root", "us"]).await;
     Move::begin(&all[0], &all[1], "/clusters/root").await.finish(&all);
     expect_shards(["eu", "root"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_with_another_clock_keeps_a_workspace_whose_pages_still_arrive() {
+    let all = three().await;
+    let (eu, us) = (&all[0], &all[1]);
+    let moving = Move::begin(eu, us, ACME).await;
+    let is_arriving = || us.home.read_local().transit(&moving.id).is_some();
+    us.clock.0.fetch_add(3_600_000, Ordering::Relaxed);
+    let mut mover = us.api.move_reconciler();
+    drop(mover.reconcile().await.unwrap());
+
+    for name in ["b", "c", "d", "e"] {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert!(is_arriving(), "it is dropped before the page with {name}");
+        eu.post(&maps(""), &map(name, &json!({}))).await.expect(201);
+        moving.copy(false);
+    }
+
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert!(!is_arriving(), "the pages of a silent source stay");
 }
