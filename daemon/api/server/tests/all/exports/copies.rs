@@ -130,3 +130,22 @@ async fn beyond_the_most_markers_one_stands_for_all_workspaces() {
     assert_eq!(copy::left_out(&us.read_local(), eu.group()), 10_001);
     assert!(!copy::is_whole(&us.read_local(), &root));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_full_copy_lists_no_workspace_by_a_grant_whose_revocation_it_has_left_out() {
+    let all = bound(&Value::Null).await;
+    let (eu, us, limit) = (&all[0], &all[1], 100_000);
+    let is_listed = async |list: &str| {
+        let page = us.get_by("nina", &format!("//access/{list}")).await.expect(200);
+        page["items"].as_array().unwrap().iter().any(|item| item["path"] == "root:acme")
+    };
+    eu.grant(ACME, "nina", "cluster-admin").await;
+    follow(&all, limit).await;
+    assert!(is_listed("tree").await && is_listed("workspaces").await);
+
+    let revocation = json!({"subjects": [{"kind": "User", "name": "x".repeat(200_000)}]});
+    eu.merge(&format!("{ACME}{RBAC}/clusterrolebindings/cluster-admin-nina"), &revocation).await.expect(200);
+    follow(&all, limit).await;
+    assert!(copy::left_out(&us.home.read_local(), eu.home.group()) > 0);
+    assert_eq!([is_listed("tree").await, is_listed("workspaces").await], [false, false]);
+}
