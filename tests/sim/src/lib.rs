@@ -29,8 +29,9 @@
 //! each.
 //!
 //! A quarter of the seeds run the tenant scenario ([`tenants`]) instead of the other clients: grants, moves, deletions,
-//! exports, restores and lost regions, under the same faults. A model (`tests/sim/src/tenants/model.rs`) states which
-//! workspaces and objects must exist and which users may read them. A new feature adds its verb to that scenario.
+//! exports, restores, drills, lost regions and a lost `root`, under the same faults. A model
+//! (`tests/sim/src/tenants/model.rs`) states which workspaces and objects must exist and which users may read them. A new
+//! feature adds its verb to that scenario. There the rows of deleted workspaces expire within seconds.
 //!
 //! With `--sites`, the first region stands at several [`sites`]: it is stretched and loses whole sites besides the other
 //! faults, or it has a standby that takes it over ([`takeover`]). Beside tenants, that standby lags first.
