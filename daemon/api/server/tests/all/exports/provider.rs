@@ -204,3 +204,16 @@ async fn openapi_of_a_provider_describes_the_groups_that_he_is_served() {
     }
     us.get_by("alice", &format!("{one}/openapi/v2")).await.expect(200);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_export_gets_its_identity_although_its_first_attempt_meets_another_write() {
+    let all = tenants().await;
+    let (eu, namespaces, exports) = (&all[0], format!("{ACME}/api/v1/namespaces"), format!("{ACME}{EXPORTS}"));
+    let (namespace, export) = (named("kcp-system"), export_of("boats", &[]));
+    eu.gate.others_between.store(true, Ordering::Relaxed);
+
+    let (namespace, export) = tokio::join!(biased; eu.post(&namespaces, &namespace), eu.post(&exports, &export));
+    namespace.expect(201);
+    assert_eq!(says(&export.expect(201), "IdentityValid"), "True");
+    eu.get(&format!("{namespaces}/kcp-system/secrets/boats")).await.expect(200);
+}
