@@ -63,7 +63,14 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "see consumers in the console",
     ];
     let of_people = ["add a user under a reused name", "remove a user", "a user gets in", "a user is refused"];
-    for verb in of_workspaces.into_iter().chain(of_people) {
+    let of_disasters = [
+        "revoke a name everywhere",
+        "restore root",
+        "take lost users back",
+        "restore a workspace as a drill",
+        "revoke or delete in the drill of a region",
+    ];
+    for verb in of_workspaces.into_iter().chain(of_people).chain(of_disasters) {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
 }
@@ -149,8 +156,8 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 #[test]
 #[ignore = "slow: a run of tenants"]
 fn tenants_move_and_are_restored_under_their_own_ids() {
-    let verbs = move_in(5, true, None);
-    for verb in ["restore under its own id", "bequeath a tombstone"] {
+    let verbs = move_in(1, true, None);
+    for verb in ["restore under its own id", "bequeath a tombstone", "forget a tombstone"] {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
 }
