@@ -238,7 +238,9 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
         child.env("HANSE_MUTANT", name).args(["run", "--seeds", &arguments.seeds.to_string()]);
         child.args(["--from", &arguments.from.to_string()]).args(arguments.options());
         let is_among = |mutants: &[Mutant]| mutants.iter().any(|mutant| format!("{mutant:?}") == *name);
-        if arguments.sites.is_none() && (is_among(&OF_THE_FENCE) || is_among(&OF_MOVES)) {
+        // Restores alone show a displaced name only in rare seeds.
+        let needs_standby = is_among(&OF_THE_FENCE) || is_among(&OF_MOVES) || is_among(&[Mutant::PastDisplaces]);
+        if arguments.sites.is_none() && needs_standby {
             child.args(["--sites", "standby"]);
         }
         if arguments.tenants.is_none() && is_among(&OF_THE_PAST) {
