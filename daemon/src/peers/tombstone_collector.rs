@@ -17,8 +17,7 @@ use hanse_base::id::{ClusterId, GroupId};
 use hanse_raft::group::Group;
 use hanse_raft::status::Role;
 use hanse_store::format::WITH_TOMBSTONE_EXPIRY;
-use hanse_store::home::Home;
-use hanse_store::txn::Outcome;
+use hanse_store::home::{Home, commit};
 use hanse_sync::stream_kind::StreamKind;
 use hanse_tree::batch::Cursor;
 use hanse_tree::history::covers;
@@ -90,9 +89,7 @@ impl TombstoneCollector {
         }
         for batch in ids.chunks(TXN_TOMBSTONES_MAX) {
             let txn = self.home.read_local().forgetting(batch.to_vec(), self.clock.wall_ms());
-            if let Outcome::Refused(refusal) = self.home.submit(txn).await? {
-                bail!(refusal);
-            }
+            commit(&*self.home, txn).await?;
         }
         Ok(())
     }
