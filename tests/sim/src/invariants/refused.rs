@@ -84,7 +84,8 @@ pub fn shown(model: &Model, provider: &str, consumer: &str) -> Result<(), Broken
         Some(one) if !one.chosen.contains(provider) => {
             broken("refused", format!("{provider} reads objects of {consumer}, for which nobody has chosen it"))
         }
-        Some(one) if one.surely_inactive_since().is_some() => {
+        // Its deletion waits for the provider's finalizers.
+        Some(one) if one.surely_inactive_since().is_some() && !one.is_ordered => {
             broken("refused", format!("{provider} reads objects of {consumer}, which is inactive"))
         }
         _ => Ok(()),
