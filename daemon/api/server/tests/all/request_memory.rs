@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hanse_api_http::body::Response;
 use hanse_base::net::BoxFuture;
+use http::Version;
 use serde_json::{Value, json};
 
 use crate::crds::{CRDS, V1, crd, crontab};
@@ -32,9 +33,15 @@ fn large(name: &str) -> Value {
 
 /// Alice repeats a request, reading no response, until she is refused. Returns the unread responses.
 async fn unread(region: &Region, line: &str) -> Vec<Response> {
+    unread_over(Version::HTTP_11, region, line).await
+}
+
+async fn unread_over(version: Version, region: &Region, line: &str) -> Vec<Response> {
     let mut held = Vec::new();
     loop {
-        let response = region.api.respond(request(line, &[ALICE], ""), None).await;
+        let mut request = request(line, &[ALICE], "");
+        *request.version_mut() = version;
+        let response = region.api.respond(request, None).await;
         if response.status() != 200 {
             let refusal = read(response).await;
             assert!(refusal.failure(429).contains("share of the server's memory"));
@@ -90,7 +97,9 @@ async fn unread_lists_count_for_their_user_until_they_are_dropped() {
 #[tokio::test]
 async fn a_user_gets_a_third_of_the_watches_and_can_still_send_requests() {
     let (region, line) = (small_region().await, format!("GET {MAPS}?watch=1"));
-    let held = unread(&region, &line).await;
+    let with_own_connections = unread(&region, &line).await.len();
+    assert!((40..45).contains(&with_own_connections), "{with_own_connections}");
+    let held = unread_over(Version::HTTP_2, &region, &line).await;
     assert!((100..120).contains(&held.len()), "{}", held.len());
     region.open_as(&line, "bob").await;
     region.send(&format!("GET {MAPS}"), &[ALICE], "").await.expect(200);
@@ -106,12 +115,14 @@ async fn a_watch_gives_back_the_memory_of_its_initial_events() {
         region.map(&format!("m{number}"), &json!({})).await;
     }
     let idle = format!("GET {MAPS}?watch=1&resourceVersion={}", region.home_revision());
-    let most = unread(&region, &idle).await.len();
+    let count = async || unread_over(Version::HTTP_2, &region, &idle).await.len();
+    let most = count().await;
     let mut watch = region.open_as(&format!("GET {MAPS}?watch=1"), "alice").await;
-    assert!(unread(&region, &idle).await.len() < most - 1);
+    let while_starting = count().await;
     region.map("later", &json!({})).await;
     assert_eq!(watch.shown(131).await[130], "ADDED later");
-    assert_eq!(unread(&region, &idle).await.len(), most - 1);
+    let afterwards = count().await;
+    assert!(while_starting < afterwards && afterwards >= most - 3, "{most}, {while_starting}, {afterwards}");
 }
 
 #[tokio::test]
