@@ -37,7 +37,7 @@ use crate::narrowing::{CONFIGURATIONS, SECRETS, SELECTED_LABELS, default_of, nar
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES};
 use hanse_api_context::services::Services;
 use hanse_api_kinds::binding::hashed;
-use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_kinds::logical_cluster::{LOGICAL_CLUSTERS, wants_inactive};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::{JOURNAL, REQUIRED_GROUPS, scope};
 
@@ -402,7 +402,8 @@ fn fields(key: &Key, object: &Object) -> Option<Value> {
         }),
         LOGICAL_CLUSTERS => json!({
             "metadata": {"annotations": {REQUIRED_GROUPS: metadata::annotation(&object, REQUIRED_GROUPS)}},
-            "status": {"phase": object["status"]["phase"]},
+            // The stored phase changes when a deletion begins.
+            "status": {"phase": wants_inactive(&object).then_some("Inactive")},
         }),
         AGENTS => json!({
             "spec": {"tokenHash": object["spec"]["tokenHash"]},

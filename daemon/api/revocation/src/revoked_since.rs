@@ -1,6 +1,6 @@
 //! Keeps the names that were revoked everywhere out of the bindings of a workspace's older backup.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_schema::value::text;
 use hanse_store::key::Key;
@@ -9,15 +9,20 @@ use hanse_store::record;
 use hanse_store::state::State;
 use serde_json::Value;
 
+use crate::holdings::written_ms;
 use hanse_api_authz::policy::ROLE_BINDINGS;
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::revoked_name::{self, RevokedName};
 
-/// The users and groups that have lost all grants since a backup was taken.
+/// The times in an object have whole seconds.
+const TIME_STEP_MS: u64 = 1_000;
+
+/// The users and groups that have lost all grants since a backup was taken, or before that without its region knowing.
 #[derive(Debug, Default)]
 pub struct RevokedSince {
-    /// Each has the `kind` and the `name` of a binding's subject.
-    subjects: BTreeSet<(String, String)>,
+    /// The time of the last revocation, by the `kind` and the `name` of a binding's subject.
+    subjects: BTreeMap<(String, String), u64>,
+    taken_ms: u64,
     /// Those among them that the backup names.
     left_out: BTreeSet<(String, String)>,
 }
@@ -28,9 +33,12 @@ impl RevokedSince {
     pub fn of(state: &State, taken_ms: u64) -> Self {
         let records = revoked_name::records();
         let all = state.list(&records, None).filter_map(|(_, object)| record::decode::<RevokedName>(object));
-        let later = all.filter(|revoked| revoked.ends_grants && revoked.at_ms >= taken_ms);
-        let subjects = later.map(|revoked| (revoked.subject.kind().to_owned(), revoked.subject.name().to_owned()));
-        Self { subjects: subjects.collect(), left_out: BTreeSet::new() }
+        let mut subjects = BTreeMap::new();
+        for RevokedName { subject, at_ms, .. } in all.filter(|revoked| revoked.ends_grants) {
+            let last_ms = subjects.entry((subject.kind().to_owned(), subject.name().to_owned())).or_default();
+            *last_ms = at_ms.max(*last_ms);
+        }
+        Self { subjects, taken_ms, left_out: BTreeSet::new() }
     }
 
     /// A binding without these subjects; `None` for an object that stays as it is. A binding that loses all subjects
@@ -54,8 +62,10 @@ impl RevokedSince {
         }
 
         let mut binding = parsed(bytes).ok()?;
+        let granted_ms = written_ms(&binding).saturating_add(TIME_STEP_MS).min(self.taken_ms);
+        let is_revoked = |subject: &mut Value| self.subjects.get(&identity(subject)) >= Some(&granted_ms);
         let subjects = binding.get_mut("subjects")?.as_array_mut()?;
-        let revoked = Vec::from_iter(subjects.extract_if(.., |subject| self.subjects.contains(&identity(subject))));
+        let revoked = Vec::from_iter(subjects.extract_if(.., is_revoked));
         (!revoked.is_empty()).then(|| (binding.to_string().into_bytes(), revoked))
     }
 

@@ -3,8 +3,13 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use hanse_api_revocation::everywhere::Holdings;
+use hanse_api_revocation::revoked_since::RevokedSince;
 use hanse_api_server::api::people::{Command, Entry};
+use hanse_base::id::ClusterId;
 use hanse_runner::reconciler::Reconciler;
+use hanse_store::home::Home;
+use hanse_store::key::Key;
+use hanse_store::published::CLUSTER_ROLE_BINDINGS;
 use serde_json::{Value, json};
 
 use crate::fixture::{MAPS, Region, synchronize};
@@ -22,6 +27,20 @@ async fn rotate(region: &Region, name: &str, secret: u8) -> Result<String, Strin
 
 fn lines(ended: &Holdings) -> Vec<String> {
     ended.holdings.iter().map(|holding| format!("{} {}", holding.workspace, holding.object)).collect()
+}
+
+#[tokio::test]
+async fn a_backup_that_an_absent_region_takes_after_a_revocation_keeps_only_later_grants() {
+    let all = world().await;
+    let (eu, path) = (&all[0], format!("{RBAC}/clusterrolebindings"));
+    let before = eu.post(&path, &binding("alice", "edit")).await.expect(201);
+    eu.clock.0.fetch_add(5_000, Relaxed);
+    eu.api.revoke_all("alice").await.unwrap();
+    let after = eu.post(&path, &binding("alice", "view")).await.expect(201);
+
+    let revoked = RevokedSince::of(&eu.home.read_local(), eu.clock.0.load(Relaxed) + 5_000);
+    let key = Key::new(CLUSTER_ROLE_BINDINGS, &ClusterId::new("root").unwrap(), "", "any").unwrap();
+    assert_eq!([before, after].map(|saved| revoked.strip(&key, saved.to_string().as_bytes()).is_some()), [true, false]);
 }
 
 #[tokio::test]
