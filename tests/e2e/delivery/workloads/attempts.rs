@@ -27,7 +27,10 @@ deployment own 'serviceAccountName: all' | m apply -f - && m rollout status depl
 there create secret generic planted --from-literal a=treasure
 "#;
 
-const STATE: &str = "there get pod/safe secret/planted -o jsonpath='{..uid} {..resourceVersion}'; owner get nodes -o jsonpath='{..labels} {..taints}'";
+/// A path with `..` would also find the list's own fields, in a random order.
+const STATE: &str =
+    "there get pod/safe secret/planted -o jsonpath='{.items[*].metadata.uid} {.items[*].metadata.resourceVersion}'
+owner get nodes -o jsonpath='{.items[*].metadata.labels} {.items[*].spec.taints}'";
 
 /// What is tried, the line, and what it must print.
 const ATTEMPTS: &[(&str, &str, &str)] = &[
