@@ -441,7 +441,7 @@ pub(crate) fn request(line: &str, headers: &[(&str, &str)], body: impl Into<Byte
         None if path.starts_with("/clusters/") => path.to_owned(),
         None => format!("/clusters/root{path}"),
     };
-    let mut request = http::Request::builder().method(method).uri(uri);
+    let mut request = http::Request::builder().version(http::Version::HTTP_2).method(method).uri(uri);
     if !headers.iter().any(|(name, _)| *name == "authorization") {
         request = request.header("authorization", "Bearer admin");
     }

@@ -33,7 +33,7 @@ fn large(name: &str) -> Value {
 
 /// Alice repeats a request, reading no response, until she is refused. Returns the unread responses.
 async fn unread(region: &Region, line: &str) -> Vec<Response> {
-    unread_over(Version::HTTP_11, region, line).await
+    unread_over(Version::HTTP_2, region, line).await
 }
 
 async fn unread_over(version: Version, region: &Region, line: &str) -> Vec<Response> {
@@ -97,9 +97,9 @@ async fn unread_lists_count_for_their_user_until_they_are_dropped() {
 #[tokio::test]
 async fn a_user_gets_a_third_of_the_watches_and_can_still_send_requests() {
     let (region, line) = (small_region().await, format!("GET {MAPS}?watch=1"));
-    let with_own_connections = unread(&region, &line).await.len();
+    let with_own_connections = unread_over(Version::HTTP_11, &region, &line).await.len();
     assert!((40..45).contains(&with_own_connections), "{with_own_connections}");
-    let held = unread_over(Version::HTTP_2, &region, &line).await;
+    let held = unread(&region, &line).await;
     assert!((100..120).contains(&held.len()), "{}", held.len());
     region.open_as(&line, "bob").await;
     region.send(&format!("GET {MAPS}"), &[ALICE], "").await.expect(200);
@@ -115,14 +115,12 @@ async fn a_watch_gives_back_the_memory_of_its_initial_events() {
         region.map(&format!("m{number}"), &json!({})).await;
     }
     let idle = format!("GET {MAPS}?watch=1&resourceVersion={}", region.home_revision());
-    let count = async || unread_over(Version::HTTP_2, &region, &idle).await.len();
-    let most = count().await;
+    let most = unread(&region, &idle).await.len();
     let mut watch = region.open_as(&format!("GET {MAPS}?watch=1"), "alice").await;
-    let while_starting = count().await;
+    assert!(unread(&region, &idle).await.len() < most - 1);
     region.map("later", &json!({})).await;
     assert_eq!(watch.shown(131).await[130], "ADDED later");
-    let afterwards = count().await;
-    assert!(while_starting < afterwards && afterwards >= most - 3, "{most}, {while_starting}, {afterwards}");
+    assert_eq!(unread(&region, &idle).await.len(), most - 1);
 }
 
 #[tokio::test]
