@@ -71,7 +71,6 @@ pub(crate) fn known(response: Result<Value, ClientError>) -> Result<Value, Clien
     }
 }
 
-/// The milliseconds since 1970 of a time in an object.
 fn age_of(object: &Value, now_ms: u64) -> String {
     unix_ms(&object["metadata"]["creationTimestamp"]).map(|ms| age(now_ms.saturating_sub(ms))).unwrap_or_default()
 }
