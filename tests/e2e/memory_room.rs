@@ -125,7 +125,10 @@ fn no_tenant_grows_the_tree_beyond_what_a_region_that_is_away_can_hold() -> Resu
         let eu = federation.client("eu-1")?;
         reconfigure(&mut federation, "us-1", memory_mb(256)).await?;
         eu.post(WORKSPACES, &workspace("bob", Some("eu"))).await?.ok()?;
-        let knows_limit = |shard: &Value| shard.to_string().contains(&(256 << 20).to_string());
+        let knows_limit = |shard: &Value| {
+            let settings = shard["metadata"]["annotations"]["hanse.dev/settings"].as_str().unwrap_or_default();
+            serde_json::from_str::<Value>(settings).is_ok_and(|settings| settings["memoryLimit"] == 256 << 20)
+        };
         eventually("eu knows the limit", &eu, "/clusters/root/apis/core.kcp.io/v1alpha1/shards/us", knows_limit)
             .await?;
         federation.kill("us-1")?;

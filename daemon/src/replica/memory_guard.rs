@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_api_kinds::shard::{self, SHARDS};
-use hanse_api_publication::copy;
+use hanse_api_publication::{copy, excerpt};
 use hanse_api_workspace::handover::profile::Settings;
 use hanse_base::clock::Clock;
-use hanse_base::id::{DaemonId, LogIndex, Revision};
+use hanse_base::id::{DaemonId, GroupId, LogIndex, Revision};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_store::growth::charge::{Charge, estimated_memory, tree_memory};
 use hanse_store::growth::reserve::{Holder, MemoryReserve, NoRoom, ReserveClaim};
@@ -132,7 +132,10 @@ impl MemoryGuard {
 /// shortage, and must still hold the tree when it has caught up. So it is short once the tree alone would make it so.
 fn tightest_region(state: &State, now_ms: u64) -> Option<(u64, String)> {
     let tree_bytes = tree_memory(state);
-    let short = copy::groups(state).into_iter().filter(|group| !state.is_removed(group)).filter_map(|group| {
+    // A Shard arrives early in the first list of a region's publications, and that list may never end.
+    let shards = excerpt::scope(&copy::stored_as(SHARDS), None);
+    let groups = state.list(&shards, None).filter_map(|(key, _)| GroupId::new(key.name()).ok());
+    let short = groups.filter(|group| group != state.group() && !state.is_removed(group)).filter_map(|group| {
         let is_present = copy::age(state, &group, now_ms).is_some_and(|age| age < COPY_AGE_MAX);
         let told = shard::memory_reserve(state, group.as_str()).filter(|_| is_present);
         let foreseen = || reserve_at(tree_bytes, Settings::of(state, &group)?.memory_limit?);
@@ -221,11 +224,29 @@ impl Machine for GuardedMachine {
 
 #[cfg(test)]
 mod tests {
+    use hanse_api_kinds::shard::{self, SETTINGS, SHARDS};
+    use hanse_api_publication::copy;
     use hanse_base::id::{DaemonId, GroupId};
     use hanse_store::growth::shortage;
     use hanse_store::machine::Machine;
+    use hanse_store::object::Draft;
+    use hanse_store::txn::{Operation, Txn};
+    use serde_json::json;
 
-    use super::{CONFIRM_EVERY_MS, RECORD_AGE_MS_MAX, records};
+    use super::{CONFIRM_EVERY_MS, RECORD_AGE_MS_MAX, records, tightest_region};
+
+    #[test]
+    fn the_limit_of_a_region_counts_before_its_publications_are_listed_to_the_end() {
+        let (mut machine, us) = (Machine::new(GroupId::new("eu").unwrap()), GroupId::new("us").unwrap());
+        let settings = json!({"memoryLimit": 0}).to_string();
+        let draft = Draft::of(&json!({"metadata": {"name": "us", "annotations": {SETTINGS: settings}}})).unwrap();
+        let keys = [shard::scope().key("us"), copy::key(&us, SHARDS, &shard::cluster(), "us")];
+        let operations = keys.map(|key| Operation::Put(key.unwrap(), draft.clone())).into();
+        machine.apply_batch(&[Txn { time_ms: 1, preconditions: Vec::new(), operations }.encode()]);
+
+        assert!(!copy::exists(machine.state(), &us));
+        assert_eq!(tightest_region(machine.state(), 1), Some((0, "us".to_owned())));
+    }
 
     #[test]
     fn the_tightest_member_decides_while_it_confirms_its_record() {
