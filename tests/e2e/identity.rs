@@ -4,9 +4,9 @@ mod agent;
 
 use std::cell::Cell;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -156,34 +156,101 @@ fn the_key_of_service_accounts_is_rotated_under_load_without_a_failed_request() 
     })
 }
 
+/// The OIDC issuer of `tests/go`. It ends when it is dropped.
+struct GoIssuer {
+    process: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+    /// The field `issuer` of a configuration, with the audience `hanse`.
+    configuration: Value,
+}
+
+impl GoIssuer {
+    fn start() -> Result<Self> {
+        needs::programs(&["go"])?;
+        let mut go = Command::new("go");
+        go.current_dir(hanse_tests::binary::project().join("tests/go"));
+        let mut process = go.args(["run", "./issuer"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let lines = BufReader::new(process.stdout.take().context("the output is piped")?).lines();
+        let mut issuer = Self { process, lines, configuration: Value::Null };
+        issuer.configuration = issuer.next_line()?;
+        issuer.configuration["audiences"] = json!(["hanse"]);
+        Ok(issuer)
+    }
+
+    /// A token of ann, who has the role `admin`.
+    fn token(&mut self, algorithm: &str) -> Result<String> {
+        let claims = json!({"iss": self.configuration["url"], "aud": "hanse", "exp": 1_u64 << 33, "sub": "ann", "roles": ["admin"]});
+        let orders = self.process.stdin.as_mut().context("the input is piped")?;
+        writeln!(orders, "{}", json!({"alg": algorithm, "claims": claims}))?;
+        Ok(self.next_line()?.as_str().context("a token")?.to_owned())
+    }
+
+    fn next_line(&mut self) -> Result<Value> {
+        Ok(serde_json::from_str(&self.lines.next().context("the issuer has ended")??)?)
+    }
+}
+
+impl Drop for GoIssuer {
+    fn drop(&mut self) {
+        // Waiting closes its input, and that ends it.
+        drop(self.process.wait());
+    }
+}
+
+#[test]
+#[ignore = "needs Go"]
+fn a_user_of_the_parents_own_issuer_moves_a_child_to_another_region() -> Result<()> {
+    const TENANCY: &str = "/clusters/root/apis/tenancy.kcp.io/v1alpha1";
+    let (mut issuer, federation) = (GoIssuer::start()?, Federation::up("eu,us", 1)?);
+    runtime()?.block_on(async {
+        let admin = federation.client("eu-1")?;
+        let mappings = json!({"username": {"claim": "sub", "prefix": ""}, "groups": {"claim": "roles", "prefix": ""}});
+        let jwt = json!([{"issuer": issuer.configuration, "claimMappings": mappings}]);
+        let login = json!({"metadata": {"name": "login"}, "spec": {"jwt": jwt}});
+        admin.post(&format!("{TENANCY}/workspaceauthenticationconfigurations"), &login).await?.ok()?;
+        let open = json!({"metadata": {"name": "open"}, "spec": {"authenticationConfigurations": [{"name": "login"}]}});
+        admin.post(&format!("{TENANCY}/workspacetypes"), &open).await?.ok()?;
+        let mut shop = crate::workspace("shop", Some("eu"));
+        shop["spec"]["type"] = json!({"path": "root", "name": "open"});
+        admin.post(crate::WORKSPACES, &shop).await?.ok()?;
+        let role = json!({"kind": "ClusterRole", "name": "cluster-admin"});
+        let grant =
+            json!({"metadata": {"name": "ann"}, "roleRef": role, "subjects": [{"kind": "User", "name": "ann"}]});
+        admin.post("/clusters/root:shop/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", &grant).await?.ok()?;
+
+        let ann = clients(&federation, &issuer.token("ES256")?)?.remove(0);
+        let children = "/clusters/root:shop/apis/tenancy.kcp.io/v1alpha1/workspaces";
+        until("ann gets in", async || Ok(ann.get(children).await?.status.is_success())).await?;
+        ann.post(children, &crate::workspace("child", None)).await?.ok()?;
+        let moving = "/clusters/root:shop:child/move";
+        until("us can take the child", async || {
+            let answer = ann.post(moving, &json!({"region": "us"})).await?;
+            ensure!(answer.status != 401, "{}", answer.json());
+            Ok(answer.status.is_success())
+        })
+        .await?;
+        let has_arrived = |report: &Value| report["region"] == "us" && report["phase"] == "Settled";
+        crate::eventually("the child has moved", &admin, moving, has_arrived).await.map(drop)
+    })
+}
+
 #[test]
 #[ignore = "needs Go"]
 fn oidc_users_get_in_everywhere_while_the_issuer_rotates_its_keys() -> Result<()> {
-    needs::programs(&["go"])?;
-    let mut go = Command::new("go");
-    go.current_dir(hanse_tests::binary::project().join("tests/go"));
-    let mut federation = Federation::up("eu,us", 1)?;
-    let mut process = go.args(["run", "./issuer"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    let mut orders = process.stdin.take().context("the input is piped")?;
-    let mut lines = BufReader::new(process.stdout.take().context("the output is piped")?).lines();
-    let mut next = || anyhow::Ok(serde_json::from_str::<Value>(&lines.next().context("the issuer has ended")??)?);
-    let mut issuer = next()?;
-    issuer["audiences"] = json!(["hanse"]);
-    let claims = json!({"iss": issuer["url"], "aud": "hanse", "exp": 1_u64 << 33, "sub": "ann", "roles": ["admin"]});
+    let (mut issuer, mut federation) = (GoIssuer::start()?, Federation::up("eu,us", 1)?);
     let mappings = json!({"username": {"expression": "'oidc:' + claims.sub"}, "groups": {"claim": "roles", "prefix": "system:kcp:"}});
     let file =
         |jwt: Value| format!("apiVersion: apiserver.config.k8s.io/v1\nkind: AuthenticationConfiguration\njwt: {jwt}\n");
     let path = federation.path().join("oidc.yaml");
-    replace(&path, file(json!([{"issuer": issuer, "claimMappings": mappings}])))?;
+    replace(&path, file(json!([{"issuer": issuer.configuration, "claimMappings": mappings}])))?;
     reconfigure(&mut federation, "[api]\n", "[api]\nauthentication_config = \"../oidc.yaml\"\n")?;
     runtime()?.block_on(async {
         let admin = [federation.client("us-1")?];
         all_get("us forwards to root", &admin, 200).await?;
         let mut users = Vec::new();
         for algorithm in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384"] {
-            writeln!(orders, "{}", json!({"alg": algorithm, "claims": claims}))?;
-            let token = next()?;
-            let ann = clients(&federation, token.as_str().context("a token")?)?;
+            let token = issuer.token(algorithm)?;
+            let ann = clients(&federation, &token)?;
             ensure!(whoami(&ann[1]).await.context(algorithm)?["username"] == "oidc:ann");
             let review = json!({"spec": {"token": token}});
             let review =
@@ -192,8 +259,7 @@ fn oidc_users_get_in_everywhere_while_the_issuer_rotates_its_keys() -> Result<()
             users.push(ann);
         }
         all_get("a withdrawn key ends", &users[0], 401).await?;
-        drop(orders);
-        process.wait()?;
+        drop(issuer);
         all_get("the newest key counts", &users[7], 200).await?;
         replace(&path, file(json!([])) + "anonymous: {enabled: false}\n")?;
         all_get("the issuer is removed from the file", &users[7], 401).await?;

@@ -8,7 +8,7 @@ use rustix::process::{Signal, kill_process};
 use serde_json::Value;
 
 use crate::members::{found, hanse, hansed, refused, typed, until};
-use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, names, runtime, workspace};
+use crate::{CONFIGMAPS, WORKSPACES, configmap, eventually, identity, names, runtime, workspace};
 
 fn has(list: &Value, name: &str) -> bool {
     names(list).iter().any(|other| other == name)
@@ -242,4 +242,25 @@ fn of_two_takeovers_at_once_both_commands_end() -> Result<()> {
     }
     ensure!(winners > 0);
     federation.stop()
+}
+
+#[test]
+fn the_lag_of_a_standby_is_measured_by_the_age_of_the_one_write_that_it_lacks() -> Result<()> {
+    let mut federation = Federation::up_with("eu,us", &["--standby", "eu=us"])?;
+    runtime()?.block_on(async {
+        let eu = federation.client("eu-1")?;
+        let lag_seconds = async || {
+            let metrics = String::from_utf8(eu.get("/metrics").await?.body.to_vec())?;
+            let sample = metrics.lines().find(|line| line.starts_with("hanse_standby_lag_seconds{"));
+            anyhow::Ok(sample.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok()))
+        };
+        write(&federation, "first", "eu-1", "eu-2").await?;
+        identity::until("the standby has no lag", async || Ok(lag_seconds().await? == Some(0.0))).await?;
+
+        federation.kill("eu-2")?;
+        eu.post(CONFIGMAPS, &configmap("missed", "x")).await?.ok()?;
+        identity::until("the lag grows with time", async || Ok(lag_seconds().await? >= Some(2.0))).await?;
+        federation.start("eu-2")?;
+        identity::until("the lag ends", async || Ok(lag_seconds().await? == Some(0.0))).await
+    })
 }
