@@ -77,13 +77,6 @@ pub async fn complete(
     Ok(())
 }
 
-/// Whether [`complete`] may create an identity Secret, and names it in the object. Another attempt must begin from the
-/// object before that: a Secret that an object names is never created.
-#[must_use]
-pub fn creates_identity(context: &Context<'_>) -> bool {
-    [GROUP, CACHE_GROUP].contains(&&*context.kind.group) && [EXPORTS, CACHED_RESOURCES].contains(&&*context.storage())
-}
-
 /// Restricts a provider's write to objects that its claim covers. As in kcp, the object gets the labels that the
 /// claim's selector requires.
 ///

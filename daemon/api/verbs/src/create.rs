@@ -61,11 +61,12 @@ pub(crate) async fn store_new(
     let prefix = metadata::generate_name(&desired.object).to_owned();
     let generated = metadata::name(&desired.object).is_empty() && !prefix.is_empty();
     let mut write = Write::begin((call, options), None, desired).await?;
-    let admitted = hanse_api_export::write::creates_identity(call).then(|| write.object().clone());
+    // An attempt writes into the object what holds only for its own commit. Text is a tenth of a clone's size.
+    let admitted = write.object().to_string();
     let mut is_contended = false;
     for attempt in 0..ATTEMPTS_MAX {
-        if let Some(admitted) = &admitted {
-            write.object_mut().clone_from(admitted);
+        if attempt > 0 {
+            *write.object_mut() = stored_object::parsed(admitted.as_bytes())?;
         }
         if generated || attempt > 0 {
             write.renew(generated.then(|| generated_name(call, &prefix)).as_deref());
