@@ -1,4 +1,4 @@
-//! Admission rules and server-computed fields of kcp's own kinds, and of ClusterAgents.
+//! Admission rules and server-computed fields of kcp's own kinds.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,6 @@ use hanse_schema::value::{items, text};
 use hanse_store::state::ROOT;
 use serde_json::Value;
 
-use crate::agent_rules;
 use hanse_api_authn::token::workspace_issuer::{ISSUER_BASE, check_base};
 use hanse_api_authz::identity::lifecycle_of;
 use hanse_api_authz::rule::TENANCY;
@@ -19,8 +18,6 @@ use hanse_api_http::status::ApiError;
 use hanse_api_kinds::logical_cluster::{self, BYTES_MAX, OBJECTS_MAX, pending, wants_inactive};
 use hanse_api_kinds::shard::{self, CORDON, FORMAT, MEMORY_RESERVE, SETTINGS, SITES};
 use hanse_api_kinds::workspace_type;
-
-const MOUNTS: &str = "mounts.hanse.dev";
 
 /// Checks a write. `old` is null for a creation.
 ///
@@ -32,9 +29,6 @@ pub(crate) fn check(context: &Context<'_>, object: &Value, old: &Value) -> Resul
         ("core.kcp.io", "logicalclusters") if !old.is_null() => of_logical_cluster(context, object, old),
         (TENANCY, "workspacetypes") => of_type(context, object),
         ("migration.kcp.io", "logicalclustermigrations") => of_migration(context, object),
-        (MOUNTS, "clusteragents") => {
-            agent_rules::revival(object, old).map_or(Ok(()), |cause| Err(invalid(context, object, cause)))
-        }
         _ => Ok(()),
     }
 }
@@ -46,7 +40,6 @@ pub(crate) fn complete(context: &Context<'_>, object: &mut Value) {
             shard::set_status(object, shard::used(&context.home.read_local()), &context.now_text());
         }
         ("core.kcp.io", "logicalclusters") => logical_cluster::compute_status(object),
-        (MOUNTS, "clusteragents") => agent_rules::note_invitation(object),
         (TENANCY, "workspacetypes") => {
             if let Some(cluster) = context.cluster {
                 let state = context.home.read_local();

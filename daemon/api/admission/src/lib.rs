@@ -10,8 +10,9 @@
 //! are compiled once, cached, and evaluated under upstream's cost budgets. Quotas become preconditions of the
 //! transaction, so the state machine enforces them exactly under concurrent writes.
 //!
-//! The server's own rules are in `write_rules`, `kcp_rules` and `people_rules`. The permissions that a write needs beyond its verb are
-//! in `permission` and [`platform_roles`]. [`budget`] commits a write within the budgets of its subtrees.
+//! The server's own rules are in `write_rules`, `kcp_rules`, `people_rules` and `agent_rules`. The permissions that a
+//! write needs beyond its verb are in `permission` and [`platform_roles`]. [`budget`] commits a write within the
+//! budgets of its subtrees.
 //!
 //! This crate must not know how objects are stored or how verbs respond: it takes an [`Operation`] and returns the
 //! result.
@@ -149,10 +150,11 @@ impl Admission {
         Ok(warnings.into_warnings())
     }
 
-    /// Computes the status of a policy, or of one of kcp's kinds, on write. Leaves other kinds unchanged.
+    /// Computes the server's fields of a policy, an agent, or one of kcp's kinds, on write. Leaves other kinds unchanged.
     pub fn complete(&self, context: &Context<'_>, object: &mut Value) {
         policy::status::compute_status(context, object);
         kcp_rules::complete(context, object);
+        agent_rules::complete(context, object);
     }
 
     /// Runs validating policies, webhooks and quotas on an object that has passed all other checks. Returns texts for

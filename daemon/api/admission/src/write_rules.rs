@@ -8,7 +8,7 @@ use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
 use crate::reserved_keys::is_reserved;
-use crate::{kcp_rules, people_rules};
+use crate::{agent_rules, kcp_rules, people_rules};
 use hanse_api_authn::user::User;
 use hanse_api_context::Context;
 use hanse_api_http::status::{ApiError, Cause, Subject};
@@ -160,6 +160,7 @@ pub fn may_create(context: &Context<'_>) -> Result<(), ApiError> {
 pub fn may_change(context: &Context<'_>, object: &Value, old: Option<&Value>) -> Result<(), ApiError> {
     let subject = || context.subject(metadata::name(object));
     kcp_rules::check(context, object, old.unwrap_or(&Value::Null))?;
+    agent_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     if is_of_people(context.kind) {
         people_rules::check(context, object, old.unwrap_or(&Value::Null))?;
     }
