@@ -15,7 +15,6 @@ use hanse_base::id::ClusterId;
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
-use hanse_schema::value::items;
 use hanse_store::budget::{Demand, Limits};
 use hanse_store::history::Event;
 use hanse_store::key::{Key, Scope};
@@ -24,7 +23,7 @@ use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::{Map, Value, json};
 
-use self::rules::{Roles, RuleId, written};
+use self::rules::{Roles, RuleId, selectors, written};
 use crate::managed::Write;
 use crate::object::{contains, draft, parse};
 use crate::settings::Settings;
@@ -40,12 +39,6 @@ const AGGREGATED_BYTES_MAX: usize = 16 << 20;
 /// Whether a role has an `aggregationRule`. A byte search avoids parsing.
 fn aggregates(role: &Object) -> bool {
     contains(&role.bytes(), b"\"aggregationRule\"")
-}
-
-/// The valid selectors of a role's `aggregationRule`.
-fn selectors(role: &Value) -> Vec<Selector> {
-    let selectors = items(&role["aggregationRule"]["clusterRoleSelectors"]);
-    selectors.iter().filter_map(|selector| Selector::from_object(selector, "").ok()).collect()
 }
 
 fn is_selected(role: &Object, selectors: &[Selector]) -> bool {
@@ -65,7 +58,7 @@ impl Aggregations {
     /// Records the selectors of the role at the key. Returns the item of its logical cluster if the role is aggregated.
     pub(crate) fn examine(&mut self, state: &State, key: &Key) -> Option<Item> {
         if let Some(role) = state.get(key).filter(|role| aggregates(role)) {
-            let own = selectors(&parse(&role.bytes()));
+            let own = selectors(&parse(&role.bytes())).unwrap_or_default();
             self.selectors.entry(key.cluster()).or_default().insert(key.name().to_owned(), own);
             return Some(Item::Roles(key.cluster()));
         }
@@ -85,7 +78,10 @@ impl Aggregations {
         }
         let stored = self.selectors.get(key.cluster_str())?;
         let defaults = self.defaults.get_or_insert_with(|| {
-            default_roles(settings).iter().map(|role| (metadata::name(role).to_owned(), selectors(role))).collect()
+            default_roles(settings)
+                .iter()
+                .map(|role| (metadata::name(role).to_owned(), selectors(role).unwrap_or_default()))
+                .collect()
         });
         let selects = |selectors: &Vec<Selector>| {
             std::iter::once(&event.object).chain(&event.previous).any(|role| is_selected(role, selectors))
@@ -163,7 +159,8 @@ fn participants(state: &State, scope: &Scope, aggregated: &[(&Key, &Arc<Object>)
     }
 
     let defaults = default_roles(settings);
-    let all: Vec<Selector> = roles.selectors().cloned().chain(defaults.iter().flat_map(selectors)).collect();
+    let all: Vec<Selector> =
+        roles.selectors().cloned().chain(defaults.iter().filter_map(selectors).flatten()).collect();
     let replaceable: BTreeSet<&str> = defaults.iter().map(metadata::name).collect();
     for (key, object) in state.list(scope, None) {
         if !roles.has(key.name()) && (replaceable.contains(key.name()) || is_selected(object, &all)) {

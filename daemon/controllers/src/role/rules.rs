@@ -36,6 +36,14 @@ struct Role {
     rules: Rc<[RuleId]>,
 }
 
+/// The selectors of a role's `aggregationRule`. `None` if it has no such rule, or an invalid selector: its rules then
+/// stay as they are.
+pub(super) fn selectors(role: &Value) -> Option<Vec<Selector>> {
+    role["aggregationRule"].as_object()?;
+    let all = items(&role["aggregationRule"]["clusterRoleSelectors"]);
+    all.iter().map(|selector| Selector::from_object(selector, "").ok()).collect()
+}
+
 impl Roles {
     pub(super) fn has(&self, name: &str) -> bool {
         self.roles.contains_key(name)
@@ -44,14 +52,9 @@ impl Roles {
     pub(super) fn add(&mut self, name: &str, role: &Value) {
         let rules = items(&role["rules"]).iter().map(|rule| self.id_of(&written(rule).to_string())).collect();
         let labels = metadata::labels(role).into_iter().flatten();
-        let selectors = role["aggregationRule"].as_object().and_then(|_| {
-            let all = items(&role["aggregationRule"]["clusterRoleSelectors"]);
-            all.iter().map(|selector| Selector::from_object(selector, "").ok()).collect()
-        });
-
         let labels = labels.map(|(key, value)| (key.clone(), text(value).to_owned())).collect();
         let rules = self.shared(rules);
-        self.roles.insert(name.to_owned(), Role { labels, selectors, rules });
+        self.roles.insert(name.to_owned(), Role { labels, selectors: selectors(role), rules });
     }
 
     /// Replaces the rules of a role.
