@@ -1,12 +1,13 @@
 //! A daemon without sockets, for simulations: everything between its links and its disk, wired as in `hansed run`.
 //!
-//! It omits the parts that only a real process has: the QUIC mesh, the API's listener, the admin socket, keys and
-//! signals.
+//! It omits the parts that only a real process has: the QUIC mesh, the API's listener, the admin socket, files of
+//! keys, and signals.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hanse_api_authn::authenticate::Authenticator;
+use hanse_api_authn::token::Issuer;
 use hanse_api_authn::token_file::TokenTable;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_server::api::Api;
@@ -74,6 +75,8 @@ pub struct Dependencies {
     pub workspaces: WorkspaceLimits,
     /// Bearer tokens, in the format of kube-apiserver's token file.
     pub tokens: String,
+    /// The key that signs the tokens of service accounts, in PKCS#8.
+    pub signing_key: Option<&'static [u8]>,
     /// The group's environment, including its clock and randomness.
     pub environment: Environment,
     /// The time by which the rows of deleted workspaces expire.
@@ -115,6 +118,11 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
     let config = Config { site, reads_format, workspaces, ..config };
     let config = Arc::new(if dependencies.is_drill { drill::isolate(config) } else { config });
     let home: Arc<dyn Home> = Arc::new(GroupHome::new(group_of(&config.region), group.clone(), hub));
+    let mut authenticator = Authenticator::new(TokenTable::parse(&tokens).map_err(wiring)?, None);
+    if let Some(key) = dependencies.signing_key {
+        let issuer = Issuer::new(&config.api.service_account_issuer, key).map_err(wiring)?;
+        authenticator = authenticator.with_issuer(Arc::new(issuer));
+    }
     let node = Node::new(node::Dependencies {
         config,
         clock: environment.clock,
@@ -123,7 +131,7 @@ pub fn start(dependencies: Dependencies) -> Result<Embedded, WiringError> {
         group,
         home,
         links,
-        authenticator: Authenticator::new(TokenTable::parse(&tokens).map_err(wiring)?, None),
+        authenticator,
         root_ca: None,
         renewal: RenewalState::default(),
         serving: ServingState::default(),

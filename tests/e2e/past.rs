@@ -241,6 +241,47 @@ async fn the_backup_of_a_workspace_revives_no_token_and_no_grant() -> Result<()>
 
 #[tokio::test]
 #[ignore = "needs kubectl"]
+async fn the_revocations_of_a_removed_region_hold_in_the_backups_of_its_workspaces() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    // A journal is written in order, so its last entry shows that the other region has all of it.
+    shell.run(&works(
+        r#"set -e; k() { at us-1 root:shop "$@"; }; hanse ws create shop --region us
+           for name in ended kept; do k create sa $name; k create token $name >$name.token; done
+           hanse backup workspace root:shop -q --to shop.backup; k delete sa ended; await has eu 'version.:.deleted'"#,
+        &[],
+    ))?;
+    federation.kill("us-1")?;
+
+    shell.run_all(&[
+        works("await hanse region remove us --force; sleep 2", &[]),
+        works("hanse restore workspace --from shop.backup --to root:shop --region eu", &["default/ended was deleted"]),
+        works("await at eu-1 root:shop --token $(cat kept.token) auth whoami", &[]),
+        fails("at eu-1 root:shop --token $(cat ended.token) auth whoami", &["must be logged in"]),
+    ])?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
+async fn a_restored_workspace_is_no_finding_when_its_region_is_restored() -> Result<()> {
+    let mut federation = Federation::up("eu,us", 1)?;
+    let shell = shell(&federation)?;
+    shell.run(&works(
+        "set -e; hanse ws create shop --region us; hanse backup workspace root:shop -q --to shop.backup
+         hanse backup region -q --region us --to us.backup; at us-1 root delete ws shop
+         hanse restore workspace --from shop.backup --to root:shop --region us; await at eu-1 root get ws shop",
+        &[],
+    ))?;
+    let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);
+    lose(&mut federation, &shell, "us-1", &restore).await?;
+
+    shell.run(&works("hanse review --region us >review && ! grep 'renamed\\|another home' review", &[]))?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
 async fn a_restore_with_an_old_token_file_revives_no_token_that_was_replaced_by_hand() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let shell = shell(&federation)?;

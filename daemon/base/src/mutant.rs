@@ -59,6 +59,7 @@ mutants! {
     RemovalStaysLocal: "`api`: a region does not take over the removals of users that it has missed.",
     PastDisplaces: "`store`: a new lineage puts its workspaces back at their old places.",
     PastGrants: "`api`: a new lineage ignores the refusals in other regions' copies.",
+    JournalAsksLate: "`api`: a revocation is not recorded if its workspace has gone by the time the event is read.",
     EndedTokenReturns: "`api`: a removal names only the user's uid, so an old manifest brings the token back.",
 }
 

@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hanse_api_http::federation::{Federation, NameReservation};
+use hanse_api_revocation::backup_filter::BackupFilter;
 use hanse_api_server::api::Api;
 use hanse_api_workspace::is_strict;
+use hanse_api_workspace::restore::grants::Grants;
 use hanse_api_workspace::restore::{Plan, Rank, Renewal, Target, derived_id};
 use hanse_backup::head::Head;
 use hanse_base::clock::Clock;
@@ -149,12 +151,12 @@ impl Restorer {
             let why = format!("{to} is there already: give another name, or delete that workspace first");
             return Err([vec![why], verdict.notes].concat().join("; "));
         }
-        source.ended.keep(&kept);
-        let id = source.stage_id(stage_id(copy, &verdict.vacancies));
+        source.filter.keep(&kept);
+        let id = stage_id(copy, &verdict.vacancies, &source.filter);
         verdict.notes.extend(avoid_names(&view, &mut clusters, &kept, &id));
-        verdict.notes.push(grants.summary(head.time_ms));
+        let summary = if kept.len() == clusters.len() { Grants::summary_with_journals } else { Grants::summary };
+        verdict.notes.push(summary(&grants, head.time_ms));
         verdict.notes.extend(if is_ours { grants.revoked(&view) } else { Vec::new() });
-        verdict.notes.extend(source.revoked.notes());
         let uids = uids.into_iter().filter(|(id, _)| !kept.contains(id)).flat_map(|(_, uids)| uids).collect();
         let identities =
             if is_ours && original.as_str() != ROOT { identities.renewed(&id, &kept) } else { BTreeMap::new() };
@@ -162,7 +164,7 @@ impl Restorer {
         let renewal = Renewal { kept, mark, identities, signer: self.api.restore_signer() };
         let target = Target { id: id.clone(), parent, parent_path, name, url: self.url.clone() };
         let plan = Plan::with(target, clusters, uids, renewal).map_err(|error| error.to_string())?;
-        verdict.notes.extend(source.ended.notes(|id| plan.path_of(id)));
+        verdict.notes.extend(source.filter.notes(|id| plan.path_of(id)));
         self.expect_room(&view, &id, memory_bytes)?;
         let starts = effects.lines(|id| plan.path_of_live_copy(id));
         if options.announce && !starts.is_empty() {
@@ -249,7 +251,7 @@ impl Restorer {
             let reading = tokio::task::spawn_blocking(move || objects(&path, rank, &sender));
             let mut batch = Batch::default();
             while let Some((key, bytes)) = read.recv().await {
-                let Some(bytes) = source.present_form(&key, bytes) else { continue };
+                let Some(bytes) = source.filter.apply(&key, &bytes) else { continue };
                 let (key, draft) = plan.object(&key, &bytes).map_err(|error| error.to_string())?;
                 if batch.push(key, draft) {
                     position = self.stage(id, position, &mut batch).await?;
@@ -407,11 +409,13 @@ fn is_back(view: &State, id: &ClusterId, mark: &str) -> bool {
     has_mark && !view.is_content_lost(id)
 }
 
-/// The id of the stage. A restore that keeps other ids, or keeps them once more, has other objects and other copies.
-fn stage_id(copy: ClusterId, vacancies: &Vacancies) -> ClusterId {
-    vacancies.kept.iter().fold(copy, |seed, (id, epoch)| {
+/// The id of the stage. A restore that keeps other ids, or keeps them once more, has other objects and other copies. A
+/// stage counts its objects, so an attempt that leaves out other ones needs another stage, too.
+fn stage_id(seed: ClusterId, vacancies: &Vacancies, filter: &BackupFilter) -> ClusterId {
+    let seed = vacancies.kept.iter().fold(seed, |seed, (id, epoch)| {
         derived_id(&[seed.as_str().as_bytes(), id.as_str().as_bytes(), &epoch.0.to_le_bytes()])
-    })
+    });
+    filter.left_out().fold(seed, |seed, key| derived_id(&[seed.as_str().as_bytes(), key.as_bytes()]))
 }
 
 /// Renames the descendants whose names are taken below a parent that keeps its id. Returns a line for each.

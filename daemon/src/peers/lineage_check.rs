@@ -27,6 +27,7 @@ use hanse_store::txn::{Operation, Txn};
 use hanse_store::yielding::Yielding;
 use hanse_sync::mesh::LinkState;
 use hanse_tree::documents::Documents;
+use hanse_tree::row::Row;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::group_of;
@@ -137,18 +138,20 @@ pub(super) fn newer_rows(
     let (mut findings, mut operations) = (Vec::new(), Vec::new());
     let can_yield = state.format() >= WITH_YIELDING;
     for yielding in state.yieldings(copy, is_newer) {
-        findings.push(match (&yielding, can_yield) {
+        findings.extend(match (&yielding, can_yield) {
             (Yielding::ClaimLast(id), _) => {
                 let text = "the workspace was deleted, and is back with its objects and grants";
-                Finding::undecided(Some(id.clone()), witness, text.to_owned())
+                Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
+            (Yielding::Follow(id, _), _) if has_same_place(state, copy, id) => None,
             (Yielding::Follow(id, _), true) => {
                 let before = state.tree().path(id).unwrap_or_else(|| id.to_string());
-                Finding::decided(Some(id.clone()), witness, format!("the workspace was renamed or moved from {before}"))
+                let text = format!("the workspace was renamed or moved from {before}");
+                Some(Finding::decided(Some(id.clone()), witness, text))
             }
             (Yielding::Follow(id, _), false) => {
                 let text = "the workspace was renamed or moved, and is back: the region's upgrade is not finalized";
-                Finding::undecided(Some(id.clone()), witness, text.to_owned())
+                Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
         });
         operations.extend(can_yield.then_some(Operation::Yield(yielding)));
@@ -165,12 +168,20 @@ pub(super) fn newer_rows(
     (findings, operations)
 }
 
-/// The workspaces that have left this region and returned. Only their other homes had a journal of that time.
+/// Whether a copy's row claims the same parent and name as the row here. A restore claims them anew.
+fn has_same_place(state: &State, copy: &Documents, id: &ClusterId) -> bool {
+    let place = |row: &Row| row.placements.last().map(|placed| (placed.parent.clone(), placed.name.clone()));
+    state.tree().get(id).and_then(|node| place(&node.row)) == copy.get(id).and_then(|row| place(&row))
+}
+
+/// The workspaces that have left this region and returned. Only their other homes had a journal of that time. A restore
+/// raises the epoch, too, but gives no custody to a workspace that has never left.
 fn been_away(state: &State, witness: &GroupId, copy: &Documents) -> Vec<Finding> {
     let text = "the workspace had another home in between: repeat the revocations in its Roles, RoleBindings, service \
                 accounts, token Secrets and claims";
     let has_returned = |id: &ClusterId, epoch| {
-        copy.get(id).is_some_and(|row| row.epoch > epoch && !row.deleted && row.heir().is_none())
+        copy.get(id)
+            .is_some_and(|row| row.epoch > epoch && row.custody.is_some() && !row.deleted && row.heir().is_none())
     };
     let returned = state.clusters().filter(|(id, cluster)| has_returned(id, cluster.epoch));
     returned.map(|(id, _)| Finding::undecided(Some(id.clone()), witness, text.to_owned())).collect()

@@ -32,6 +32,9 @@ pub struct Event {
     pub previous: Option<Arc<Object>>,
     /// The group's revision after this event. No other event has it.
     pub revision: Revision,
+    /// Whether the group was serving the logical cluster at that moment, and its deletion had not begun. Otherwise the
+    /// change belongs to a move, to that deletion, or to an object of the system.
+    pub is_in_live_cluster: bool,
 }
 
 impl Event {
@@ -45,13 +48,13 @@ impl Event {
     ) -> Option<Self> {
         let kind = if previous.is_some() { EventKind::Modified } else { EventKind::Added };
         let object = Object::announced(draft, revision, kind, pool, &key)?;
-        Some(Self { kind, key, object: Arc::new(object), previous, revision })
+        Some(Self { kind, key, object: Arc::new(object), previous, revision, is_in_live_cluster: false })
     }
 
     /// The event that deletes the object at the key.
     pub(crate) fn deleted(key: Key, previous: Arc<Object>, revision: Revision, pool: &Pool) -> Self {
         let object = Arc::new(previous.farewell(revision, pool));
-        Self { kind: EventKind::Deleted, key, object, previous: Some(previous), revision }
+        Self { kind: EventKind::Deleted, key, object, previous: Some(previous), revision, is_in_live_cluster: false }
     }
 
     /// The event as one line of a watch: `{"type":"ADDED","object":{..}}` and a line feed. Watchers share it, unless the object has a skeleton.

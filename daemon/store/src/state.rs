@@ -204,7 +204,8 @@ impl State {
     }
 
     fn announce(&mut self, event: Event) {
-        let event = Arc::new(event);
+        let is_in_live_cluster = self.clusters.get(event.key.cluster_str()).is_some_and(|cluster| !cluster.deleting);
+        let event = Arc::new(Event { is_in_live_cluster, ..event });
         self.unmeasured.push(Unmeasured::Event(Arc::clone(&event)));
         self.history.push(event);
     }

@@ -5,6 +5,7 @@ use std::fmt;
 pub mod admitted;
 pub mod budget;
 pub mod drill;
+pub mod ended;
 pub mod fence;
 pub mod kept;
 pub mod linearizable;

@@ -37,7 +37,8 @@ const OF_MOVES: [Mutant; 7] = [
 ];
 
 /// The deliberate bugs that only a restore or an old manifest shows.
-const OF_THE_PAST: [Mutant; 3] = [Mutant::PastDisplaces, Mutant::PastGrants, Mutant::EndedTokenReturns];
+const OF_THE_PAST: [Mutant; 4] =
+    [Mutant::PastDisplaces, Mutant::PastGrants, Mutant::JournalAsksLate, Mutant::EndedTokenReturns];
 
 /// A whole federation in one process, in virtual time, from one seed
 ///
@@ -247,7 +248,8 @@ fn mutants(arguments: &RunArguments) -> anyhow::Result<bool> {
             child.args(["--tenants", "true"]);
         }
         if arguments.moves.is_none() {
-            child.args(["--moves", &is_among(&OF_MOVES).to_string()]);
+            // Only a run with moves restores workspaces under their own ids.
+            child.args(["--moves", &(is_among(&OF_MOVES) || is_among(&[Mutant::JournalAsksLate])).to_string()]);
         }
         if arguments.budgets.is_none() {
             child.args(["--budgets", &is_among(&[Mutant::AncestorsUnchecked]).to_string()]);

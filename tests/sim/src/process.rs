@@ -192,6 +192,7 @@ fn embedded(
             WorkspaceLimits::default()
         },
         tokens: TOKENS.to_owned(),
+        signing_key: orders.plan.tenants.then_some(SIGNING_KEY),
         expiry_clock: Arc::new(Ahead(Arc::clone(&environment.clock), orders.plan.expiry_lead_ms)),
         environment,
         group,
@@ -278,6 +279,8 @@ fn snapshot(state: &State) -> Bytes {
 async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
     let Http { user, method, target, body } = http;
     let media_type = if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
+    // A signature is random, and would make two runs of a seed differ.
+    let is_signed = target.ends_with("/token");
     let mut request = http::Request::builder().method(method).uri(target);
     request = request.header("authorization", format!("Bearer {user}")).header("content-type", media_type);
     let Ok(request) = request.body(RequestBody::Whole(body.into())) else {
@@ -286,7 +289,9 @@ async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
     let (head, mut body) = api.respond(request, None).await.into_parts();
     let mut bytes = Vec::new();
     while let Some(Ok(frame)) = body.frame().await {
-        if let Ok(data) = frame.into_data() {
+        if let Ok(data) = frame.into_data()
+            && !is_signed
+        {
             bytes.extend_from_slice(&data);
         }
     }
@@ -303,5 +308,12 @@ fn forest(state: &State) -> Forest {
 
 /// The token file: the administrator, and [`crate::tenants::USERS`].
 const TOKENS: &str = "admin,kcp-admin,1,\"system:kcp:admin\"\nann,ann,2\nben,ben,3\ncat,cat,4\n";
+/// A key on P-256 that protects nothing. It is fixed, because regions publish their public keys.
+const SIGNING_KEY: &[u8] = b"\
+    \x30\x81\x87\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x04\
+    \x6d\x30\x6b\x02\x01\x01\x04\x20\xbc\xcb\x38\x0c\x28\xba\x9b\xac\x79\x8a\x86\xd3\xa7\x13\x62\xa0\x5b\xe0\x7c\xca\
+    \x9e\x6b\x77\x4a\x75\xde\x6f\xff\xc0\xb0\xc6\x21\xa1\x44\x03\x42\x00\x04\xa8\x11\xde\x4e\x2d\xa5\x66\x01\x12\xdd\
+    \x43\x1f\x7a\xcf\x42\x93\xd3\xdc\x1c\x2e\x64\x36\xcd\x5f\x1a\xe5\x88\x38\x61\xc9\x83\x1d\x55\x03\x46\x98\x67\x82\
+    \x00\x42\x8c\x11\x43\x64\x7c\xe8\xd4\x46\x08\xb7\xc5\x2a\x3f\x35\x17\x29\x88\x0e\xb1\x97\xb6\xdf\x06\x6f";
 /// The most streams that wait to be accepted.
 const STREAMS_MAX: usize = 1024;

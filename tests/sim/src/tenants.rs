@@ -1,16 +1,17 @@
 //! The tenant scenario: users' operations on workspaces, between and during the faults of [`crate::chaos`].
 //!
 //! One [`actor`] performs one action at a time, through any region. A [`model`] records which workspaces and objects
-//! must exist, which workspace holds each path, which users exist, and who may read what. Five invariants compare the
+//! must exist, which workspace holds each path, which users exist, and who may read what. Six invariants compare the
 //! responses with the model: [`crate::invariants::kept`], [`crate::invariants::named`], [`crate::invariants::refused`],
-//! [`crate::invariants::admitted`] and [`crate::invariants::drill`]. Fault periods (storms) alternate with calm ones,
-//! because a revocation may be delayed only during a fault.
+//! [`crate::invariants::admitted`], [`crate::invariants::ended`] and [`crate::invariants::drill`]. Fault periods (storms)
+//! alternate with calm ones, because a revocation may be delayed only during a fault.
 //!
 //! A new feature adds its verb to `Actor::act`, and the verb's effects to the model.
 
 pub mod actor;
 pub mod model;
 
+mod credentials;
 mod drill;
 mod everywhere;
 mod lost_root;

@@ -63,6 +63,7 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "see consumers in the console",
     ];
     let of_people = ["add a user under a reused name", "remove a user", "a user gets in", "a user is refused"];
+    let of_credentials = ["delete a service account", "end a bound token", "invite an agent again"];
     let of_disasters = [
         "revoke a name everywhere",
         "restore root",
@@ -70,7 +71,7 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "restore a workspace as a drill",
         "revoke or delete in the drill of a region",
     ];
-    for verb in of_workspaces.into_iter().chain(of_people).chain(of_disasters) {
+    for verb in of_workspaces.into_iter().chain(of_people).chain(of_credentials).chain(of_disasters) {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
 }

@@ -11,10 +11,11 @@ use std::time::Duration;
 use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_store::growth::COPY_PREFIX;
 use hanse_store::key::{Key, Scope};
+use hanse_store::record;
 use hanse_store::state::State;
 use serde::Deserialize;
 
-use crate::excerpt::{self, CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES, CONVERSIONS, DECIDING, SCHEMAS};
+use crate::excerpt::{self, CACHE_ENTRIES, CACHE_HEADERS, CACHE_SLICES, CONVERSIONS, DECIDING, JOURNAL, SCHEMAS};
 use crate::stay::Stay;
 use hanse_api_kinds::binding::hashed;
 
@@ -66,11 +67,23 @@ pub fn groups(state: &State) -> Vec<GroupId> {
     state.list(&all, None).filter_map(|(key, _)| GroupId::new(key.name()).ok()).collect()
 }
 
-/// The removed regions of whose copy anything is left.
+/// The copy of a group's journal of revocations.
+#[must_use]
+pub fn journal(group: &GroupId) -> Scope {
+    scope(group, JOURNAL, Some(&record::cluster()))
+}
+
+/// Whether no entry of a group's journal was omitted for lack of space.
+#[must_use]
+pub fn has_whole_journal(state: &State, group: &GroupId) -> bool {
+    left_out_of(state, group, &record::cluster()) == 0
+}
+
+/// The removed regions of whose copy more is left than the journal.
 #[must_use]
 pub fn of_removed_regions(state: &State) -> Vec<GroupId> {
     let removed = state.membership().removed_regions().iter().filter_map(|region| GroupId::new(region.as_str()).ok());
-    removed.filter(|group| state.usage(&place(group)).objects > 0).collect()
+    removed.filter(|group| state.usage(&place(group)).objects > state.count(&journal(group))).collect()
 }
 
 /// Whether the copy lacks an object that the group still publishes.

@@ -46,6 +46,8 @@ pub(crate) static PUBLISHED: LazyLock<Vec<&str>> = LazyLock::new(|| {
 
 /// The storage name of the records of revocations in objects that are not published themselves.
 pub const JOURNAL: &str = "records/revocations";
+/// The name of the journal's header. An entry has its workspace as its namespace, and the header has none.
+pub const JOURNAL_HEADER: &str = "header";
 
 /// Annotation of a LogicalCluster: alternatives separated by `;`, each a list of groups separated by `,`.
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";

@@ -19,7 +19,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use crate::copy;
-use crate::excerpt::PUBLISHED;
+use crate::excerpt::{JOURNAL_HEADER, PUBLISHED};
 use crate::intake::Space;
 pub use crate::message::PublicationError;
 use crate::message::{Item, Page, PublicationRequest, Rest, ask};
@@ -223,6 +223,9 @@ impl PublicationMirror {
     /// Removes the copy of a group that has left the federation, and records its keys. Returns false while a part must
     /// stay: that of a logical cluster which has moved away, and of which this group has no later stay yet.
     ///
+    /// Its journal of revocations stays for good, because the backups of its workspaces can still be restored. One that
+    /// lacks entries loses its header.
+    ///
     /// # Errors
     /// The local group is unavailable.
     pub async fn forget(&self) -> Result<bool, PublicationError> {
@@ -232,7 +235,9 @@ impl PublicationMirror {
         let is_used = |cluster: &ClusterId| {
             Stay::of(&state, cluster).copy == Some(group) && (keeps_stranded || state.home_of(cluster) != Some(group))
         };
-        let (is_done, gone) = (self.keys_of(&state, is_used).is_empty(), self.keys_of(&state, |id| !is_used(id)));
+        let (is_done, mut gone) = (self.keys_of(&state, is_used).is_empty(), self.keys_of(&state, |id| !is_used(id)));
+        let (journal, is_whole) = (copy::journal(group), copy::has_whole_journal(&state, group));
+        gone.retain(|key| !journal.contains(key) || (!is_whole && key.name() == JOURNAL_HEADER));
         let (fence, keys) = (self.fence(&state), region_keys::keep(&state, group).filter(|_| has_moves));
         let cursor = Some(copy::cursor_key(group)).filter(|key| state.get(key).is_some());
         drop(state);

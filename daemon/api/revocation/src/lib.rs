@@ -11,8 +11,8 @@
 //! It must not know routing or verbs. It writes to the group directly: no policy of a tenant can prevent a revocation.
 //!
 //! Reading order: `narrowing`, [`journal`], [`witness`], [`comparison`], [`review`], [`lost_people`]. Two commands stand
-//! beside them: [`rotation`] replaces a token, and [`everywhere`] ends all that a name holds, also in a
-//! workspace's backup ([`revoked_since`]). [`ended_since`] applies the journal to such a backup.
+//! beside them: [`rotation`] replaces a token, and [`everywhere`] ends all that a name holds. [`backup_filter`] applies
+//! all this to the backup of a workspace.
 
 mod error;
 mod narrowing;
@@ -25,10 +25,10 @@ pub mod review;
 
 pub mod comparison;
 
-pub mod ended_since;
 pub mod everywhere;
 mod holdings;
-pub mod revoked_since;
 pub mod rotation;
+
+pub mod backup_filter;
 
 pub use error::RevocationError;

@@ -25,7 +25,7 @@ use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::root;
 use hanse_api_kinds::binding::hashed;
 use hanse_api_kinds::stored_object::{self, annotate_cluster};
-use hanse_api_publication::{excerpt, removal};
+use hanse_api_publication::removal;
 
 /// The kind of the records.
 const KIND: &str = "lost-people";
@@ -166,6 +166,13 @@ pub fn find(state: &State, resource: &str, name: &str) -> Option<Value> {
     all.find(|noted| noted.resource == resource && metadata::name(&noted.object) == name).map(|noted| noted.object)
 }
 
+/// The noted users and issuers, by their uids. Some may be back, or have been removed.
+pub(crate) fn noted_by_uid(state: &State) -> BTreeMap<String, Value> {
+    let records = scope();
+    let noted = state.list(&records, None).filter_map(|(_, object)| record::decode::<Noted>(object));
+    noted.map(|noted| (metadata::uid(&noted.object).to_owned(), noted.object)).collect()
+}
+
 /// All that an administrator can take back.
 pub(crate) fn all(state: &State) -> Vec<LostPerson> {
     let mut all: Vec<LostPerson> = missing(state).iter().map(|(_, noted)| noted.shown()).collect();
@@ -222,45 +229,4 @@ pub async fn take_back(services: &Services, names: &[String], is_dry_run: bool) 
         commit(services, preconditions, operations.concat()).await?;
     }
     Ok(result)
-}
-
-/// The users and issuers that are newer than any backup of a lost `root`.
-#[derive(Debug, Default)]
-pub struct NewerPeople {
-    /// Those that `root` has now.
-    present: BTreeMap<Key, Value>,
-    /// Those that the other regions had, by their uids.
-    noted: BTreeMap<String, Value>,
-}
-
-impl NewerPeople {
-    /// Reads them at the home of `root`.
-    #[must_use]
-    pub fn of(state: &State) -> Self {
-        let (root, records) = (root(), scope());
-        let scopes = PEOPLE.map(|resource| excerpt::scope(resource, Some(&root)));
-        let stored = scopes.iter().flat_map(|scope| state.list(scope, None));
-        let present =
-            stored.filter_map(|(key, object)| Some((key.clone(), stored_object::parsed(&object.bytes()).ok()?)));
-        let noted = state.list(&records, None).filter_map(|(_, object)| record::decode::<Noted>(object));
-        Self {
-            present: present.collect(),
-            noted: noted.map(|noted| (metadata::uid(&noted.object).to_owned(), noted.object)).collect(),
-        }
-    }
-
-    /// What a restore stores in place of an object of the backup: the present one, or else the backup's without the
-    /// access that the copies no longer gave. `None` for an object that stays as it is.
-    #[must_use]
-    pub fn replacement(&self, key: &Key, bytes: &[u8]) -> Option<Vec<u8>> {
-        if let Some(present) = self.present.get(key) {
-            return Some(present.to_string().into_bytes());
-        }
-
-        let older = PEOPLE.contains(&key.resource()).then(|| stored_object::parsed(bytes))?.ok()?;
-        match narrow(key, Some(&older), Some(self.noted.get(metadata::uid(&older))?))?.change {
-            Change::Replace(narrowed) => Some(narrowed.to_string().into_bytes()),
-            Change::Delete | Change::Renew | Change::Unknown => None,
-        }
-    }
 }

@@ -2,7 +2,9 @@
 //! result never gives anything that the older one did not. Pure functions.
 
 mod credentials;
+mod fields;
 mod rbac;
+mod roles;
 
 use std::collections::BTreeSet;
 
@@ -14,10 +16,13 @@ use hanse_store::published::{
     AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, SERVICE_ACCOUNTS, USERS,
     WORKSPACE_TYPES,
 };
+use hanse_store::state::State;
 use serde_json::Value;
 
-pub(crate) use self::credentials::{CONFIGURATIONS, renewed, token_digest};
-pub(crate) use self::rbac::{SELECTED_LABELS, default_of, shadowed_role, without_subjects};
+pub(crate) use self::credentials::renewed;
+pub(crate) use self::fields::{access_fields, aggregation_rules};
+pub(crate) use self::rbac::{default_of, without_subjects};
+pub(crate) use self::roles::AGGREGATIONS;
 use hanse_api_authz::platform;
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES};
 use hanse_api_kinds::logical_cluster::{self, INACTIVE, LOGICAL_CLUSTERS};
@@ -92,7 +97,7 @@ pub(crate) fn narrow(key: &Key, older: Option<&Value>, newer: Option<&Value>) ->
     let newer = newer.or(default.as_ref());
     match key.resource() {
         CLUSTER_ROLE_BINDINGS | ROLE_BINDINGS => rbac::binding(key, older, newer),
-        CLUSTER_ROLES | ROLES => rbac::role(older, newer),
+        CLUSTER_ROLES | ROLES => roles::role(older, newer),
         USERS => credentials::user(older, newer),
         ISSUERS => credentials::issuer(older, newer),
         AUTHENTICATIONS => credentials::workspace_issuers(older, newer),
@@ -105,6 +110,17 @@ pub(crate) fn narrow(key: &Key, older: Option<&Value>, newer: Option<&Value>) ->
         EXPORTS => export(older, newer),
         _ => None,
     }
+}
+
+/// Like [`narrow`], in a state whose shared roles are in force where a logical cluster has none of their name.
+pub(crate) fn narrow_in_force(
+    state: &State,
+    key: &Key,
+    older: Option<&Value>,
+    newer: Option<&Value>,
+) -> Option<Narrowing> {
+    let shared = (older.is_none() && newer.is_some()).then(|| rbac::shared_role(state, key)).flatten();
+    narrow(key, older.or(shared.as_ref()), newer)
 }
 
 /// The kind and the name of an object, as a sentence about it begins.

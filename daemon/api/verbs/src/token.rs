@@ -54,7 +54,7 @@ pub(crate) async fn create(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     let mut request = new.object;
     let secret = bound(call, &state, &request["spec"]["boundObjectRef"])?;
     if let Some((key, _)) = &secret {
-        let noted = Box::pin(journal::note_bound_token(call.services, key)).await;
+        let noted = Box::pin(journal::note_bound_token(call.services, Arc::clone(&state), key)).await;
         noted.map_err(|error| ApiError::Unavailable(error.to_string()))?;
     }
     grant(call, &state, issuer, account, secret.map(|(_, secret)| secret), &mut request)?;

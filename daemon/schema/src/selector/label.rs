@@ -106,6 +106,16 @@ impl Selector {
     pub fn matches_with<'a>(&self, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.requirements.iter().all(|requirement| requirement.matches(label(&requirement.key)))
     }
+
+    /// Whether `other` selects all that this one does. It can be false although several requirements together imply one.
+    #[must_use]
+    pub fn implies(&self, other: &Self) -> bool {
+        let is_implied = |wide: &Requirement| {
+            let first = self.requirements.partition_point(|own| own.key < wide.key);
+            self.requirements[first..].iter().take_while(|own| own.key == wide.key).any(|own| own.implies(wide))
+        };
+        other.requirements.iter().all(is_implied)
+    }
 }
 
 impl fmt::Display for Selector {
@@ -159,8 +169,22 @@ impl Requirement {
         Ok(Self { key: key.to_owned(), operator, values })
     }
 
-    fn matches(&self, label: Option<&str>) -> bool {
-        let has = |label: &str| self.values.iter().any(|value| value == label);
+    /// Whether a requirement on the same key holds wherever this one does.
+    fn implies(&self, other: &Self) -> bool {
+        match (self.operator, other.operator) {
+            (Operator::Equals | Operator::DoubleEquals | Operator::In, _) => {
+                self.values.iter().all(|value| other.matches(Some(value)))
+            }
+            (Operator::DoesNotExist, _) => other.matches(None),
+            (Operator::NotIn, Operator::NotIn) => other.values.iter().all(|value| !self.matches(Some(value))),
+            _ => self == other,
+        }
+    }
+
+    /// Whether it holds for this value of its label.
+    #[must_use]
+    pub fn matches(&self, label: Option<&str>) -> bool {
+        let has = |label: &str| self.values.binary_search_by(|value| value.as_str().cmp(label)).is_ok();
         let number = || {
             let value = self.values.first()?.parse::<i64>().ok()?;
             Some((label?.parse::<i64>().ok()?, value))
@@ -200,7 +224,7 @@ fn check_key(key: &str, field: &str) -> Result<(), Cause> {
 
 fn expression_requirement(expression: &Value, field: &str, causes: &mut Vec<Cause>) -> Option<Requirement> {
     let get = |name: &str| expression.get(name).and_then(Value::as_str).unwrap_or_default();
-    let values: Vec<String> = metadata::texts(expression.get("values")).map(str::to_owned).collect();
+    let mut values: Vec<String> = metadata::texts(expression.get("values")).map(str::to_owned).collect();
     let operator = match get("operator") {
         "In" => Some(Operator::In),
         "NotIn" => Some(Operator::NotIn),
@@ -228,6 +252,8 @@ fn expression_requirement(expression: &Value, field: &str, causes: &mut Vec<Caus
         let field = format!("{field}.values[{index}]");
         causes.extend(label_value(value).iter().map(|text| Cause::invalid(field.clone(), value, text)));
     }
+    values.sort_unstable();
+    values.dedup();
     Some(Requirement { key: key.to_owned(), operator: operator?, values })
 }
 

@@ -1,4 +1,4 @@
-//! Reads the backup of a workspace, and keeps out of its objects the access that has ended since. Reading blocks.
+//! Reads the backup of a workspace. Reading blocks.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -6,16 +6,14 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use hanse_api_revocation::ended_since::{self, EndedSince};
-use hanse_api_revocation::lost_people::NewerPeople;
-use hanse_api_revocation::revoked_since::RevokedSince;
+use hanse_api_revocation::backup_filter::{BackupFilter, Taken};
+use hanse_api_workspace::restore::Rank;
 use hanse_api_workspace::restore::effects::Effects;
 use hanse_api_workspace::restore::grants::Grants;
 use hanse_api_workspace::restore::identities::Identities;
-use hanse_api_workspace::restore::{Rank, derived_id};
 use hanse_backup::head::Head;
 use hanse_backup::reader::{Reader, verify};
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, GroupId, Revision};
 use hanse_store::backup::{ClusterReader, Saved, SavedCluster};
 use hanse_store::growth::charge::arriving;
 use hanse_store::key::Key;
@@ -41,36 +39,16 @@ pub(super) struct Contents {
 /// A backup's file, and what is newer than its objects.
 pub(super) struct Source {
     pub(super) file: PathBuf,
-    pub(super) revoked: RevokedSince,
-    pub(super) ended: EndedSince,
-    /// Empty unless `root` is restored as itself.
-    pub(super) people: NewerPeople,
-}
-
-impl Source {
-    /// An object of the backup without the access that has ended since; `None` if it is left out.
-    pub(super) fn present_form(&self, key: &Key, bytes: Bytes) -> Option<Bytes> {
-        let newer = self.revoked.strip(key, &bytes).or_else(|| self.people.replacement(key, &bytes));
-        let bytes = newer.map_or(bytes, Bytes::from);
-        match self.ended.outcome(key, &bytes) {
-            ended_since::Outcome::Unchanged => Some(bytes),
-            ended_since::Outcome::Narrowed(narrowed) => Some(narrowed.into()),
-            ended_since::Outcome::LeftOut => None,
-        }
-    }
-
-    /// A stage counts its objects, so an attempt that leaves out other ones needs another stage.
-    pub(super) fn stage_id(&self, seed: ClusterId) -> ClusterId {
-        self.ended.left_out().fold(seed, |seed, key| derived_id(&[seed.as_str().as_bytes(), key.as_bytes()]))
-    }
+    pub(super) filter: BackupFilter,
 }
 
 /// Verifies a whole file, and collects its logical clusters and the uids of its objects. Blocks.
 pub(super) fn contents(path: &Path, state: &State, regions: &[GroupId]) -> Result<Contents, String> {
     let open = || File::open(path).map(BufReader::new).map_err(|error| error.to_string());
     let (head, whole) = verify(open()?).map_err(|error| error.to_string())?;
-    let (mut effects, mut revoked) = (Effects::default(), RevokedSince::of(state, head.time_ms));
-    let mut ended = EndedSince::of(state, regions, &head.group);
+    let taken = Taken { group: &head.group, revision: Revision(head.revision), time_ms: head.time_ms };
+    let mut filter = BackupFilter::new(state, regions, taken);
+    let mut effects = Effects::default();
     let (mut clusters, mut identities, mut grants) = (Vec::new(), Identities::default(), Grants::default());
     let mut uids: BTreeMap<ClusterId, Vec<Box<str>>> = BTreeMap::new();
     let (reader, _) = Reader::new(open()?).map_err(|error| error.to_string())?;
@@ -89,9 +67,7 @@ pub(super) fn contents(path: &Path, state: &State, regions: &[GroupId]) -> Resul
                 object_bytes += bytes.len() as u64;
                 identities.note(&key, &bytes);
                 effects.note(&key, &bytes);
-                let stripped = revoked.note(&key, &bytes);
-                grants.note(&key, stripped.as_deref().unwrap_or(&bytes));
-                ended.note(&key, stripped.as_deref().unwrap_or(&bytes));
+                grants.note(&key, &filter.note(&key, &bytes));
             }
         }
         if clusters.len() > WORKSPACES_MAX || content_bytes > CONTENT_BYTES_MAX {
@@ -101,7 +77,7 @@ pub(super) fn contents(path: &Path, state: &State, regions: &[GroupId]) -> Resul
             ));
         }
     }
-    let source = Source { file: path.to_owned(), revoked, ended, people: NewerPeople::default() };
+    let source = Source { file: path.to_owned(), filter };
     let memory_bytes = arriving(head.objects, object_bytes);
     Ok(Contents { head, digest: whole.sha256, memory_bytes, clusters, uids, identities, grants, effects, source })
 }

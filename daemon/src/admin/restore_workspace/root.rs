@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use hanse_api_http::federation::locate::root;
-use hanse_api_revocation::lost_people::NewerPeople;
 use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch};
 use hanse_store::handover::revival::Revival;
@@ -11,7 +10,8 @@ use hanse_store::state::ROOT;
 use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
 
-use super::{Contents, RestoreOptions, Restorer, Source, is_back, unread};
+use super::{Contents, RestoreOptions, Restorer, Source, is_back, stage_id, unread};
+use crate::admin::custody::Vacancies;
 use crate::admin::recovery::lost_root;
 
 impl Restorer {
@@ -40,19 +40,19 @@ impl Restorer {
             return Ok(response(true, view.revision().0, &[]));
         }
         let epoch = lost_root(&view)?;
-        source.people = NewerPeople::of(&view);
+        source.filter.keep_people(&view);
 
         let (name, url) = (ROOT.to_owned(), self.url.clone());
         let target = Target { id: id.clone(), parent: id.clone(), parent_path: String::new(), name, url };
         let kept = BTreeSet::from([id]);
-        source.ended.keep(&kept);
+        source.filter.keep(&kept);
         let renewal = Renewal { kept, mark, ..Renewal::default() };
         let plan = Plan::with(target, clusters, BTreeSet::new(), renewal).map_err(|error| error.to_string())?;
 
-        let stage = source.stage_id(derived_id(&[b"root", &digest]));
+        let stage = stage_id(derived_id(&[b"root", &digest]), &Vacancies::default(), &source.filter);
         let filled = self.fill_root(&plan, &stage, &source, epoch).await;
-        let mut notes = Vec::from_iter([grants.summary(head.time_ms)].into_iter().chain(source.revoked.notes()));
-        notes.extend(source.ended.notes(|_| ROOT.to_owned()));
+        let mut notes = vec![grants.summary_with_journals(head.time_ms)];
+        notes.extend(source.filter.notes(|_| ROOT.to_owned()));
         Ok(response(false, self.unstage_after(filled, stage).await?, &notes))
     }
 

@@ -134,7 +134,9 @@ impl Steps<'_> {
             return Err(Refusal::Changed { current: node.row.epoch.0 });
         }
         if self.state.transit(&id).is_some_and(|transit| !matches!(transit.phase, Phase::Withdrawn(_))) {
-            let why = format!("{id} is moving, or this region keeps a parcel of it (see `hanse status`)");
+            let why = format!(
+                "{id} is moving, or this region keeps a parcel of it: wait, or drop the parcel as `hanse status` says"
+            );
             return Err(Refusal::Forbidden { why });
         }
         if id.as_str() == ROOT {

@@ -13,6 +13,7 @@ use crate::dice::Dice;
 use crate::invariants::refused::Moment;
 use crate::invariants::{Broken, drill, kept};
 use crate::observer::Observer;
+use crate::tenants::credentials::Tracked;
 use crate::tenants::model::{Grant, Id, Model, Workspace};
 use crate::tenants::standby::Standby;
 use crate::tenants::{Shared, USERS};
@@ -47,7 +48,10 @@ pub struct Actor {
     pub(super) moves: Option<Dice>,
     /// Decides about the federation's users.
     pub(super) people_dice: Dice,
-    /// The last backup of each workspace in such a run.
+    /// Decides about the credentials within workspaces.
+    pub(super) credential_dice: Dice,
+    pub(super) credentials: Vec<Tracked>,
+    /// The last backup of each workspace in a run with moves.
     pub(super) archives: BTreeMap<Id, Backup<Workspace>>,
     /// The time of the last request that may have changed each workspace's place.
     pub(super) touched: BTreeMap<Id, Duration>,
@@ -90,6 +94,8 @@ impl Actor {
         Self {
             concurrency,
             people_dice: dice.fork("people"),
+            credential_dice: dice.fork("credentials"),
+            credentials: Vec::new(),
             dice,
             shared,
             model,
@@ -127,6 +133,7 @@ impl Actor {
                 self.revive().await;
             }
             self.act_on_people().await;
+            self.act_on_credentials().await;
             self.try_again().await;
         }
         while !self.is_at_rest().await {
@@ -235,13 +242,16 @@ impl Actor {
     async fn delete(&mut self) -> Option<()> {
         let lost = self.pick(|one| one.is_lost && !one.is_ordered).filter(|_| self.dice.happens(500_000));
         let (id, one) = lost.or_else(|| self.left_parent()).or_else(|| self.pick(|one| !one.is_ordered))?;
+        let region = self.region();
+        self.delete_through(region, &id, &one).await
+    }
+
+    pub(super) async fn delete_through(&mut self, region: usize, id: &str, one: &Workspace) -> Option<()> {
         let (rest, begun) = (format!("{WORKSPACES}/{}", one.name), self.now());
-        let found =
-            self.done("GET", (&one.parent, &rest), Value::Null).await.filter(|found| found["spec"]["cluster"] == id)?;
-        let outcome = self
-            .send("DELETE", (&one.parent, &rest), json!({"preconditions": {"uid": found["metadata"]["uid"]}}))
-            .await;
-        let is_sure = match outcome {
+        let found = self.done_in(region, "GET", (&one.parent, &rest), Value::Null).await;
+        let found = found.filter(|found| found["spec"]["cluster"] == id)?;
+        let options = json!({"preconditions": {"uid": found["metadata"]["uid"]}});
+        let is_sure = match self.send_in(region, "DELETE", (&one.parent, &rest), options).await {
             Outcome::Done(_) => true,
             Outcome::Unknown => false,
             Outcome::NotDone => return None,
@@ -250,9 +260,9 @@ impl Actor {
             && self.moment(begun).calm_from.is_some_and(|calm| calm <= begun)
             && self.model.lost_regions.is_empty()
         {
-            self.check(kept::deleted_knowingly(&self.model, &id));
+            self.check(kept::deleted_knowingly(&self.model, id));
         }
-        self.model.order(&id, !is_sure || self.formats.iter().any(|format| *format < format::WITH_ORDERS));
+        self.model.order(id, !is_sure || self.formats.iter().any(|format| *format < format::WITH_ORDERS));
         is_sure.then_some(())
     }
 
@@ -440,7 +450,7 @@ impl Actor {
         self.done_in(region, method, place, body).await
     }
 
-    async fn done_in(
+    pub(super) async fn done_in(
         &mut self,
         region: usize,
         method: &'static str,

@@ -3,11 +3,9 @@
 
 use std::time::Duration;
 
-use hanse_api_revocation::revoked_since::RevokedSince;
 use serde_json::Value;
 
 use crate::client::objects::json_of;
-use crate::clock::wall_ms;
 use crate::tenants::USERS;
 use crate::tenants::actor::Actor;
 use crate::tenants::model::{RevokedName, Workspace};
@@ -65,14 +63,8 @@ impl Actor {
         holds(saved) && self.model.revoked_names.iter().any(|revoked| revoked.begun > taken)
     }
 
-    /// Reads the names that a region leaves out of a workspace's backup, and revokes their grants in the backup's model.
-    pub(super) async fn revoked_since(
-        &mut self,
-        region: usize,
-        taken: Duration,
-        saved: &mut Workspace,
-    ) -> Option<RevokedSince> {
-        let state = self.state(region).await?;
+    /// Revokes in the model of a workspace's backup the grants of the names that a restore leaves out.
+    pub(super) fn revoke_names_in(&self, saved: &mut Workspace, taken: Duration) {
         let is_known = |revoked: &RevokedName| {
             revoked.is_recorded && revoked.ended < self.model.shared_until && self.model.unsettled_since.is_none()
         };
@@ -85,7 +77,6 @@ impl Actor {
                 }
             }
         }
-        Some(RevokedSince::of(&state, wall_ms(taken)))
     }
 }
 

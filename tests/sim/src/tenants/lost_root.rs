@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use hanse_api_revocation::lost_people::NewerPeople;
 use hanse_api_workspace::restore::{Renewal, Target, derived_id};
 use hanse_base::id::ClusterId;
 use hanse_store::handover::revival::Revival;
@@ -96,9 +95,10 @@ impl Actor {
 
     fn restoration_of_root(&mut self, root: &ClusterId, backup: &Backup<Model>, now: &State) -> Option<Vec<Operation>> {
         let target = Target { parent_path: String::new(), ..target(root, ROOT, ROOT)? };
-        let (renewal, people) = (Renewal { kept: [root.clone()].into(), ..Renewal::default() }, NewerPeople::of(now));
-        let (mut staging, workspaces) =
-            restoration(&backup.state, root, target, renewal, |key, bytes| people.replacement(key, bytes))?;
+        let renewal = Renewal { kept: [root.clone()].into(), ..Renewal::default() };
+        let mut filter = self.filter(now, &backup.state, backup.taken);
+        filter.keep_people(now);
+        let (mut staging, workspaces) = restoration(&backup.state, root, target, renewal, filter)?;
         let stage = derived_id(&[self.new_name("stage").as_bytes()]);
         if let Operation::Stage(objects) = &mut staging {
             objects.id = stage.clone();

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use hanse_api_revocation::backup_filter::{BackupFilter, Taken};
 use hanse_api_workspace::restore::{Plan, Renewal, Target, derived_id};
 use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_store::backup::{ClusterReader, Saved};
 use hanse_store::history::HistoryLimits;
-use hanse_store::key::Key;
 use hanse_store::snapshot;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
@@ -17,8 +17,8 @@ use hanse_store::{drill, format};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
 
-use crate::clock::WALL_START_MS;
-use crate::invariants::{broken, kept};
+use crate::clock::{WALL_START_MS, wall_ms};
+use crate::invariants::{broken, ended, kept};
 use crate::message::{Answer, Call, Forest};
 use crate::tenants::Disaster;
 use crate::tenants::actor::{Actor, Backup};
@@ -76,10 +76,11 @@ impl Actor {
         let is_drill = as_drill || one.is_drill || self.model.is_drill(&parent);
         let id = if is_drill { drill::marked(id) } else { id };
         let mut one = Workspace { is_drill, ..one.clone() };
-        let revoked = self.revoked_since(region, taken, &mut one).await?;
+        let present = self.state(region).await?;
+        let filter = self.filter(&present, &state, taken);
+        self.revoke_names_in(&mut one, taken);
         let (original, target) = (ClusterId::new(old).ok()?, target(&id, &parent, &name)?);
-        let (staging, workspaces) =
-            restoration(&state, &original, target, Renewal::default(), |key, bytes| revoked.strip(key, bytes))?;
+        let (staging, workspaces) = restoration(&state, &original, target, Renewal::default(), filter)?;
         self.submit(region, vec![staging, Operation::CreateStaged(workspaces)]).await?;
         let (id, now) = (id.to_string(), self.now());
         // References to the logical cluster itself now name the new one. Its type still names the old one.
@@ -87,6 +88,13 @@ impl Actor {
         let inactive_since = one.inactive_since.map(|_| now);
         self.add(&id, Workspace { region, parent, name, chosen, inactive_since, unsure_parents: [].into(), ..one });
         Some(if is_drill { "restore a workspace as a drill" } else { "restore a workspace" })
+    }
+
+    /// What a region with the `present` state keeps out of a backup.
+    pub(super) fn filter(&self, present: &State, saved: &State, taken: Duration) -> BackupFilter {
+        let others = Vec::from_iter((0..self.concurrency.len()).map(group_of));
+        let taken = Taken { group: saved.group().as_str(), revision: saved.revision(), time_ms: wall_ms(taken) };
+        BackupFilter::new(present, &others, taken)
     }
 
     /// Simulates a compromised region that sends a tombstone for another region's workspace to a region that knows the
@@ -135,12 +143,20 @@ impl Actor {
             state.map_err(|error| self.check(broken("kept", format!("a backup cannot be read: {error}")))).ok()?;
         self.check(kept::at_home(&self.model, region, &state));
         self.check(kept::root_is_marked(&self.model, &state));
+        self.check(ended::stay_ended(self.ended_credentials(), &state));
         self.note_tombstones(region, &state);
         Some(state)
     }
 
     /// Lets the run replace or lose the state of a region.
     pub(super) async fn strike(&mut self, disaster: Disaster) {
+        match disaster {
+            Disaster::Restore(region, _) | Disaster::EmptyStart(region) | Disaster::Loss(region) => {
+                self.lose_journal(region)
+            }
+            Disaster::Takeover(_) => self.lose_journal(0),
+            Disaster::Drill(..) | Disaster::Lag(_) => {}
+        }
         self.shared.notes().disaster = Some(disaster);
         tokio::time::sleep(Duration::from_millis(5)).await;
         let now = self.now();
@@ -166,14 +182,13 @@ pub(super) fn target(id: &ClusterId, parent: &str, name: &str) -> Option<Target>
     })
 }
 
-/// The operation that stages the objects of one workspace of a state, and the workspace to create with them. `newer` gives
-/// what replaces an object.
+/// The operation that stages the objects of one workspace of a state, and the workspace to create with them.
 pub(super) fn restoration(
     state: &State,
     cluster: &ClusterId,
     target: Target,
     renewal: Renewal,
-    newer: impl Fn(&Key, &[u8]) -> Option<Vec<u8>>,
+    mut filter: BackupFilter,
 ) -> Option<(Operation, Vec<NewWorkspace>)> {
     let mut bytes = Vec::new();
     state.write_clusters(&state.clusters_from(cluster, false), &mut bytes).ok()?;
@@ -181,12 +196,15 @@ pub(super) fn restoration(
     while let Some(saved) = reader.next_saved().ok()? {
         match saved {
             Saved::Cluster(cluster) => clusters.push(cluster),
-            Saved::Object { key, bytes } => objects.push((key, bytes)),
+            Saved::Object { key, bytes } => {
+                filter.note(&key, &bytes);
+                objects.push((key, bytes));
+            }
         }
     }
+    filter.keep(&renewal.kept);
     let (id, plan) = (target.id.clone(), Plan::with(target, clusters, [].into(), renewal).ok()?);
-    let objects =
-        objects.iter().map(|(key, bytes)| plan.object(key, newer(key, bytes).as_deref().unwrap_or(bytes)).ok());
+    let objects = objects.iter().filter_map(|(key, bytes)| Some(plan.object(key, &filter.apply(key, bytes)?).ok()));
     let objects = objects.collect::<Option<_>>()?;
     Some((Operation::Stage(Stage { id, position: 0, objects }), plan.workspaces(WALL_START_MS)))
 }

@@ -1,5 +1,5 @@
 //! Restores of deleted workspaces under their own ids, at their last home or at its heir. From then on the workspace must
-//! exist with the Secrets and grants of its backup, whatever a stale region knows of its deletion.
+//! exist with the Secrets and the unrevoked grants of its backup, whatever a stale region knows of its deletion.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl Actor {
     /// Restores a workspace whose deletion has ended. One with an open order could be deleted again at any time.
     pub(super) async fn revive(&mut self) -> Option<()> {
         self.may_change_homes().then_some(())?;
-        let vacant = self.archives.keys().filter_map(|id| {
+        let vacant = self.archives.keys().filter(|id| !self.awaits_journal(id)).filter_map(|id| {
             let one = self.model.workspaces.get(id).filter(|one| one.is_ordered && !one.order_is_open)?;
             Some((self.tombstone(one.region, &ClusterId::new(id).ok()?)?, one.region, one.rank))
         });
@@ -53,10 +53,12 @@ impl Actor {
         let kept = vec![(id.clone(), self.tombstone(region, &id)?.epoch)];
         let stage = derived_id(&[self.new_name("stage").as_bytes()]);
         let Backup { state, then: mut saved, taken } = self.archives.get(id.as_str())?.clone();
-        let revoked = self.revoked_since(region, taken, &mut saved).await?;
+        let present = self.state(region).await?;
+        let filter = self.filter(&present, &state, taken);
+        self.revoke_names_in(&mut saved, taken);
+        self.revive_credentials(id.as_str(), &present);
         let renewal = Renewal { kept: [id.clone()].into(), ..Renewal::default() };
-        let (staging, workspaces) =
-            restoration(&state, &id, target(&stage, &parent, &name)?, renewal, |key, bytes| revoked.strip(key, bytes))?;
+        let (staging, workspaces) = restoration(&state, &id, target(&stage, &parent, &name)?, renewal, filter)?;
         let signer = (saved.region != region).then(|| group_of(saved.region));
         let revival = Operation::Revival(Revival::Restore { stage, workspaces, kept, signer });
         let is_sure = self.submit(region, vec![staging, revival]).await.is_some();
@@ -86,7 +88,7 @@ impl Actor {
     }
 
     /// A state of a region that includes all acknowledged writes.
-    fn latest(&self, region: usize) -> Option<State> {
+    pub(super) fn latest(&self, region: usize) -> Option<State> {
         self.observer.owners(|owners| owners.state(&group_of(region)).cloned())
     }
 }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::holdings::Writes;
 use crate::journal::{Entry, PUBLISHED, Version};
 use crate::lost_people;
-use crate::narrowing::{Change, Narrowing, named, narrow, renewed, shadowed_role};
+use crate::narrowing::{Change, Narrowing, named, narrow, narrow_in_force, renewed};
 use crate::review::{self, Finding};
 use crate::witness::{COPIED, ClusterCopy, Summary};
 use hanse_api_context::services::Services;
@@ -147,9 +147,9 @@ impl<'a> Comparer<'a> {
         if PEOPLE.contains(&key.resource()) && own.as_ref().is_some_and(|own| removal::has_ended(self.state, own)) {
             return;
         }
-        let shadowed = copy.filter(|_| own.is_none()).and_then(|_| shadowed_role(self.state, key));
-        let older = own.as_ref().or(shadowed.as_ref());
-        let Some(Narrowing { change, description }) = narrow(key, older, copy) else { return };
+        let Some(Narrowing { change, description }) = narrow_in_force(self.state, key, own.as_ref(), copy) else {
+            return;
+        };
 
         let later = match stored.zip(own.as_ref()) {
             Some((stored, own)) if stored.revision() > self.restored.begun => self.since_restore(key, own, copy, seen),

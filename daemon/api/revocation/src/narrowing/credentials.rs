@@ -17,7 +17,7 @@ use hanse_api_kinds::stored_object::{set_label, uuid_of};
 const RULES: [&str; 2] = ["claimValidationRules", "userValidationRules"];
 
 /// The field of a WorkspaceType that names the issuers of its workspaces.
-pub(crate) const CONFIGURATIONS: &str = "authenticationConfigurations";
+pub(super) const CONFIGURATIONS: &str = "authenticationConfigurations";
 
 /// The newer version, unless the object was deleted or is another one of that name.
 fn same<'a>(older: &Value, newer: Option<&'a Value>) -> Option<&'a Value> {
@@ -163,6 +163,6 @@ pub(crate) fn renewed(mut object: Value, ended: Revision) -> Value {
 }
 
 /// The hash of the service account's token in a Secret.
-pub(crate) fn token_digest(secret: &Value) -> Option<String> {
+pub(super) fn token_digest(secret: &Value) -> Option<String> {
     secret["data"]["token"].as_str().filter(|_| is_account_token(secret)).map(hashed)
 }

@@ -4,7 +4,8 @@ use hanse_store::published::{AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, ISSUE
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{Change, KINDS, LOGICAL_CLUSTERS, REQUIRED_GROUPS, SECRETS, narrow, token_digest};
+use super::credentials::token_digest;
+use super::{AGGREGATIONS, Change, KINDS, LOGICAL_CLUSTERS, REQUIRED_GROUPS, SECRETS, narrow};
 
 fn change(resource: &str, name: &str, older: Option<&Value>, newer: Option<&Value>) -> Option<Change> {
     let key = Key::new(resource, &ClusterId::new("w").unwrap(), "", name).unwrap();
@@ -45,11 +46,62 @@ fn an_aggregation_rule_is_narrowed_only_where_the_newer_one_selects_less() {
     assert_eq!(change(CLUSTER_ROLES, "x", Some(&wide), Some(&role(json!({"c": "1"})))), Some(Change::Unknown));
 }
 
+/// An aggregation rule with one selector for each text: a key, an operator, and values.
+fn aggregation(selectors: &[&str]) -> Value {
+    let selector = |text: &&str| {
+        let words = Vec::from_iter(text.split(' '));
+        json!({"matchExpressions": [{"key": words[0], "operator": words[1], "values": words[2..]}]})
+    };
+    json!({"clusterRoleSelectors": Vec::from_iter(selectors.iter().map(selector))})
+}
+
 #[test]
-fn a_label_whose_removal_may_give_access_is_left_to_a_person() {
-    let older = json!({"metadata": {"labels": {"internal": "true"}}});
-    let newer = json!({"metadata": {}, "selectedLabels": {"internal": true}});
+fn selectors_are_compared_by_what_they_select() {
+    for (wide, strict) in [
+        ("l In 3 2 1", "l In 1"),
+        ("l Exists", "l In 1"),
+        ("l NotIn 1", "l NotIn 1 2"),
+        ("l NotIn 1", "l DoesNotExist"),
+    ] {
+        let [wide, strict] = [wide, strict].map(|first| json!({"aggregationRule": aggregation(&[first, "m Exists"])}));
+        assert_eq!(replaced(CLUSTER_ROLES, &wide, &strict), strict);
+        assert_eq!(change(CLUSTER_ROLES, "x", Some(&strict), Some(&wide)), None);
+    }
+}
+
+#[test]
+fn a_member_loses_a_label_only_if_it_has_left_an_aggregation() {
+    let role = |labels: &Value| json!({"metadata": {"labels": labels}});
+    let without_labels = Some(Change::Replace(role(&json!({}))));
+    for (selectors, older, newer, expected) in [
+        (&["a In 1"][..], json!({"a": "1"}), json!({"a": "2"}), without_labels.clone()),
+        (&["a In 1", "b In 1"], json!({"a": "1", "b": "1"}), json!({}), without_labels),
+        (&["a In 1 2"], json!({"a": "1"}), json!({"a": "2"}), None),
+        (&["a Exists"], json!({"a": "1"}), json!({"a": "2"}), None),
+        (&["a In 1", "b In 1"], json!({"a": "1"}), json!({"b": "1"}), None),
+        (&["a DoesNotExist"], json!({"a": "1"}), json!({}), None),
+        (&["a DoesNotExist"], json!({}), json!({"a": "1"}), Some(Change::Unknown)),
+    ] {
+        let mut newer = role(&newer);
+        newer[AGGREGATIONS] = json!([aggregation(selectors)]);
+        assert_eq!(change(CLUSTER_ROLES, "x", Some(&role(&older)), Some(&newer)), expected, "{newer}");
+    }
+}
+
+#[test]
+fn a_label_whose_removal_would_give_access_is_left_to_a_person() {
+    let aggregations = [aggregation(&["a In 1"]), aggregation(&["a DoesNotExist"])];
+    let newer = json!({"metadata": {"labels": {"a": "2"}}, AGGREGATIONS: aggregations});
+    let older = json!({"metadata": {"labels": {"a": "1"}}});
     assert_eq!(change(CLUSTER_ROLES, "x", Some(&older), Some(&newer)), Some(Change::Unknown));
+}
+
+#[test]
+fn a_role_that_is_no_longer_aggregated_keeps_the_permissions_of_both_versions() {
+    let rules = |resources: &[&str]| json!([{"verbs": ["get"], "apiGroups": [""], "resources": resources}]);
+    let older = json!({"aggregationRule": aggregation(&["a Exists"]), "rules": rules(&["pods", "secrets"])});
+    let newer = json!({"rules": rules(&["pods", "services"])});
+    assert_eq!(replaced(CLUSTER_ROLES, &older, &newer), json!({"rules": rules(&["pods"])}));
 }
 
 #[test]
@@ -94,7 +146,11 @@ fn a_replaced_key_a_used_invitation_and_an_overwritten_token_end() {
 
 /// JSON of any shape, with the field names that the comparisons read.
 fn junk() -> impl Strategy<Value = Value> {
-    const FIELDS: [&str; 16] = [
+    const FIELDS: [&str; 20] = [
+        AGGREGATIONS,
+        "aggregationRule",
+        "clusterRoleSelectors",
+        "matchLabels",
         "metadata",
         "annotations",
         "labels",

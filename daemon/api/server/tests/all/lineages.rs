@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hanse_api_revocation::backup_filter::{BackupFilter, Taken};
 use hanse_api_revocation::review::{Item, Review};
 use hanse_api_server::api::people::{Command, Entry};
-use hanse_base::id::{DaemonId, Revision};
+use hanse_base::id::{DaemonId, GroupId, Revision};
 use hanse_runner::reconciler::Reconciler;
 use hanse_store::format;
 use hanse_store::home::Home;
+use hanse_store::key::Key;
+use hanse_store::published::SERVICE_ACCOUNTS;
 use hanse_store::restored::Learned;
 use hanse_store::roster::{Member, MemberRole};
 use hanse_store::state::State;
@@ -20,9 +23,11 @@ use serde_json::{Value, json};
 use crate::exports::{BINDINGS, binding_of, claim, decided, offered};
 use crate::fixture::{MAPS, Region};
 use crate::people::{OPEN, PATH, add, commit, remove, world};
+use crate::relocation::{drive, exchange, offer};
 use crate::tenants::{ACCESS, GLOBEX, RBAC, WORKSPACES, binding, follower, named, publish, role};
 
 const ROOT: &str = "/clusters/root";
+const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 const SECRETS: &str = "/api/v1/namespaces/default/secrets";
 
 /// Writes the journals, and brings all publications to all regions.
@@ -129,6 +134,127 @@ async fn revocations_in_objects_that_no_region_copies_hold_by_the_journal() {
     assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
     let rules = us.get(&format!("{GLOBEX}{RBAC}/clusterroles/reader")).await.expect(200)["rules"].take();
     assert_eq!(rules, json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["configmaps"]}]));
+}
+
+/// Whether each service account of globex comes back from `saved` when a region restores the workspace under its own id,
+/// and what the command prints.
+fn restored_accounts<const N: usize>(region: &Region, saved: &State, names: [&str; N]) -> ([bool; N], Vec<String>) {
+    let groups = ["eu", "us", "ap"].map(|name| GroupId::new(name).unwrap());
+    let taken = Taken { group: saved.group().as_str(), revision: saved.revision(), time_ms: 0 };
+    let mut filter = BackupFilter::new(&region.home.read_local(), &groups, taken);
+    let id = saved.resolve("root:globex").unwrap();
+    let accounts = names.map(|name| Key::new(SERVICE_ACCOUNTS, &id, "default", name).unwrap());
+    let accounts = accounts.map(|key| (saved.get(&key).unwrap().bytes(), key));
+    for (bytes, key) in &accounts {
+        filter.note(key, bytes);
+    }
+    filter.keep(&[id].into());
+    (accounts.map(|(bytes, key)| filter.apply(&key, &bytes).is_some()), filter.notes(|_| "globex".to_owned()))
+}
+
+#[tokio::test]
+async fn a_revocation_holds_although_the_deletion_of_its_workspace_begins_before_it_is_recorded() {
+    let all = world().await;
+    let us = &all[1];
+    for name in ["revoked", "swept"] {
+        us.post(&format!("{GLOBEX}{ACCOUNTS}"), &named(name)).await.expect(201);
+    }
+    spread(&all).await;
+    let saved = backup(us);
+
+    us.delete(&format!("{GLOBEX}{ACCOUNTS}/revoked")).await.expect(200);
+    us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
+    let id = saved.resolve("root:globex").unwrap();
+    commit(us, Operation::Delete(Key::new(SERVICE_ACCOUNTS, &id, "default", "swept").unwrap()));
+    spread(&all).await;
+    let line = "in globex, ServiceAccount default/revoked was deleted; that stays so";
+    assert_eq!(restored_accounts(&all[0], &saved, ["revoked", "swept"]), ([false, true], vec![line.to_owned()]));
+
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    let exists = |name| us.home.read_local().get(&Key::new(SERVICE_ACCOUNTS, &id, "default", name).unwrap()).is_some();
+    assert_eq!(["revoked", "swept"].map(exists), [false, true]);
+}
+
+#[tokio::test]
+async fn the_deletion_of_a_namespace_ends_its_accounts_before_any_of_them_is_deleted() {
+    for is_recorded_first in [true, false] {
+        let all = world().await;
+        let (us, team) = (&all[1], format!("{GLOBEX}/api/v1/namespaces/team"));
+        us.post(&format!("{GLOBEX}/api/v1/namespaces"), &named("team")).await.expect(201);
+        us.post(&format!("{team}/serviceaccounts"), &named("ci")).await.expect(201);
+        spread(&all).await;
+        let saved = backup(us);
+        let key = Key::new(SERVICE_ACCOUNTS, &saved.resolve("root:globex").unwrap(), "team", "ci").unwrap();
+
+        us.delete(&team).await.expect(200);
+        if is_recorded_first {
+            spread(&all).await;
+        }
+        us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
+        commit(us, Operation::Delete(key.clone()));
+        spread(&all).await;
+        restore(us, &saved);
+        compare_with_all(&all, 1).await;
+        assert!(us.home.read_local().get(&key).is_none(), "{is_recorded_first}");
+    }
+}
+
+#[tokio::test]
+async fn a_role_whose_rules_an_aggregation_has_replaced_does_not_get_them_back() {
+    let all = world().await;
+    let (us, path) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles/reader"));
+    us.grant(GLOBEX, "bob", ACCESS).await;
+    us.grant_role(GLOBEX, "bob", &role("reader", "list", "", "secrets configmaps")).await;
+    let saved = backup(us);
+
+    let rule = json!({"clusterRoleSelectors": [{"matchLabels": {"example.com/reads": "yes"}}]});
+    us.merge(&path, &json!({"aggregationRule": rule})).await.expect(200);
+    spread(&all).await;
+    // As the controller does.
+    us.merge(&path, &role("reader", "list", "", "configmaps")).await.expect(200);
+    spread(&all).await;
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
+}
+
+#[tokio::test]
+async fn an_aggregated_role_that_was_created_again_with_less_is_listed() {
+    let all = world().await;
+    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
+    let sum = |resources| {
+        let mut sum = role("sum", "list", "", resources);
+        sum["aggregationRule"] = json!({"clusterRoleSelectors": [{"matchLabels": {"example.com/reads": "yes"}}]});
+        sum
+    };
+    us.post(&roles, &sum("secrets configmaps")).await.expect(201);
+    let saved = backup(us);
+
+    us.delete(&format!("{roles}/sum")).await.expect(200);
+    us.post(&roles, &sum("configmaps")).await.expect(201);
+    spread(&all).await;
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    let expected = "ClusterRole sum was created again, and aggregates fewer permissions";
+    assert_eq!(texts(&review(us).await.undecided), [expected]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_revocation_holds_although_its_workspace_moves_before_it_is_recorded() {
+    let all = world().await;
+    let us = &all[1];
+    for name in ["revoked", "moved"] {
+        us.post(&format!("{GLOBEX}{ACCOUNTS}"), &named(name)).await.expect(201);
+    }
+    spread(&all).await;
+    let saved = backup(us);
+
+    us.delete(&format!("{GLOBEX}{ACCOUNTS}/revoked")).await.expect(200);
+    offer(&all, saved.resolve("root:globex").unwrap().as_str(), (1, 0));
+    assert_eq!(drive(&all, async || exchange(&all).await).await, None);
+    spread(&all).await;
+    assert_eq!(restored_accounts(&all[0], &saved, ["revoked", "moved"]).0, [false, true]);
 }
 
 #[tokio::test]
@@ -397,6 +523,8 @@ async fn one_tenants_churn_leaves_the_others_entries_in_the_journal() {
     spread(&all).await;
     let usage = us.home.read_local().usage(&hanse_store::record::cluster());
     assert!((1 << 20..2 << 20).contains(&usage.bytes), "{usage:?}");
+    let doubt = "the journal of region us may lack revocations since the backup: repeat them";
+    assert_eq!(restored_accounts(us, &saved, []).1, [doubt]);
 
     restore(us, &saved);
     compare_with_all(&all, 1).await;

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use hanse_api_revocation::backup_filter::{BackupFilter, Taken};
 use hanse_api_revocation::everywhere::Holdings;
-use hanse_api_revocation::revoked_since::RevokedSince;
 use hanse_api_server::api::people::{Command, Entry};
 use hanse_base::id::ClusterId;
 use hanse_runner::reconciler::Reconciler;
@@ -38,9 +38,15 @@ async fn a_backup_that_an_absent_region_takes_after_a_revocation_keeps_only_late
     eu.api.revoke_all("alice").await.unwrap();
     let after = eu.post(&path, &binding("alice", "view")).await.expect(201);
 
-    let revoked = RevokedSince::of(&eu.home.read_local(), eu.clock.0.load(Relaxed) + 5_000);
+    let state = eu.home.read_local();
+    let taken = Taken { group: "eu", revision: state.revision(), time_ms: eu.clock.0.load(Relaxed) + 5_000 };
+    let filter = BackupFilter::new(&state, &[], taken);
     let key = Key::new(CLUSTER_ROLE_BINDINGS, &ClusterId::new("root").unwrap(), "", "any").unwrap();
-    assert_eq!([before, after].map(|saved| revoked.strip(&key, saved.to_string().as_bytes()).is_some()), [true, false]);
+    let subjects = |saved: Value| {
+        let stored: Value = serde_json::from_slice(&filter.apply(&key, saved.to_string().as_bytes()).unwrap()).unwrap();
+        stored["subjects"].as_array().unwrap().len()
+    };
+    assert_eq!([before, after].map(subjects), [0, 1]);
 }
 
 #[tokio::test]

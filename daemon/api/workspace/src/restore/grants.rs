@@ -1,4 +1,4 @@
-//! The objects of a backup that grant access. A restore brings them back, even if they were revoked since.
+//! The objects of a backup that grant access. A copy has them, even if they were revoked since.
 
 use std::collections::BTreeSet;
 
@@ -59,6 +59,16 @@ impl Grants {
     /// One line that counts the grants of a backup that was taken at this time.
     #[must_use]
     pub fn summary(&self, taken_ms: u64) -> String {
+        format!("{}: repeat the revocations and deletions since then", self.counted(taken_ms))
+    }
+
+    /// Like [`summary`](Self::summary), for workspaces that keep their ids.
+    #[must_use]
+    pub fn summary_with_journals(&self, taken_ms: u64) -> String {
+        format!("{}, less the revocations that the regions' journals have recorded", self.counted(taken_ms))
+    }
+
+    fn counted(&self, taken_ms: u64) -> String {
         let counted = KINDS.into_iter().filter_map(|(resource, kind)| {
             let count = self.0.iter().filter(|(key, _)| key.resource() == resource).count();
             (count > 0).then(|| format!("{count} {kind}{}", if count == 1 { "" } else { "s" }))
@@ -66,7 +76,7 @@ impl Grants {
         let counted: Vec<String> = counted.collect();
         let list = if counted.is_empty() { String::new() } else { format!(" ({})", counted.join(", ")) };
         let taken = Moment::from_unix_ms(taken_ms).format(Precision::Seconds);
-        format!("access is as it was at {taken}{list}: repeat the revocations and deletions since then")
+        format!("access is as it was at {taken}{list}")
     }
 
     /// One line for each object that grants more than its original does now, as far as the state knows that original.

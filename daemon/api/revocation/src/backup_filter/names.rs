@@ -18,8 +18,8 @@ use hanse_api_publication::revoked_name::{self, RevokedName};
 const TIME_STEP_MS: u64 = 1_000;
 
 /// The users and groups that have lost all grants since a backup was taken, or before that without its region knowing.
-#[derive(Debug, Default)]
-pub struct RevokedSince {
+#[derive(Debug)]
+pub(super) struct RevokedNames {
     /// The time of the last revocation, by the `kind` and the `name` of a binding's subject.
     subjects: BTreeMap<(String, String), u64>,
     taken_ms: u64,
@@ -27,10 +27,9 @@ pub struct RevokedSince {
     left_out: BTreeSet<(String, String)>,
 }
 
-impl RevokedSince {
+impl RevokedNames {
     /// Reads this region's records. `taken_ms` is the time of the backup.
-    #[must_use]
-    pub fn of(state: &State, taken_ms: u64) -> Self {
+    pub(super) fn of(state: &State, taken_ms: u64) -> Self {
         let records = revoked_name::records();
         let all = state.list(&records, None).filter_map(|(_, object)| record::decode::<RevokedName>(object));
         let mut subjects = BTreeMap::new();
@@ -43,13 +42,12 @@ impl RevokedSince {
 
     /// A binding without these subjects; `None` for an object that stays as it is. A binding that loses all subjects
     /// stays, so that a repeated restore stages the same objects.
-    #[must_use]
-    pub fn strip(&self, key: &Key, bytes: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn strip(&self, key: &Key, bytes: &[u8]) -> Option<Vec<u8>> {
         self.split(key, bytes).map(|(binding, _)| binding)
     }
 
     /// Like [`strip`](Self::strip), and remembers the subjects for the [`notes`](Self::notes).
-    pub fn note(&mut self, key: &Key, bytes: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn note(&mut self, key: &Key, bytes: &[u8]) -> Option<Vec<u8>> {
         let (binding, revoked) = self.split(key, bytes)?;
         self.left_out.extend(revoked.iter().map(identity));
         Some(binding)
@@ -70,7 +68,7 @@ impl RevokedSince {
     }
 
     /// One line for each subject that the backup names.
-    pub fn notes(&self) -> impl Iterator<Item = String> {
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let line = |(kind, name): &(String, String)| {
             format!("the grants of the {} {name} are left out: they were revoked since", kind.to_lowercase())
         };

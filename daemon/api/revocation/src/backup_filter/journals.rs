@@ -3,32 +3,36 @@
 //! The journals outlast a workspace's deletion, and every region has those of the others. Revisions order an entry and an
 //! object of the same region, and clocks those of two regions.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_schema::metadata;
 use hanse_store::key::{Key, Scope};
 use hanse_store::record;
 use hanse_store::state::State;
 use serde_json::Value;
 
+use super::Taken;
 use crate::holdings::written_ms;
-use crate::journal::{self, Entry, Version};
+use crate::journal::{self, Entry, Header, Version};
 use crate::narrowing::{Change, Narrowing, named, narrow, renewed};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::JOURNAL;
+use hanse_api_publication::excerpt::JOURNAL_HEADER;
 
 /// The most findings that the notes name.
 const NAMED_MAX: usize = 100;
 
 /// The revocations that may be newer than the objects of one backup.
 #[derive(Debug, Default)]
-pub struct EndedSince {
+pub(super) struct Journals {
     /// The entries of each object. The flag is set for one from the region of the backup.
     entries: BTreeMap<Key, Vec<(Entry, bool)>>,
     /// The objects of the backup that have lost something since.
     findings: BTreeMap<Key, Finding>,
+    /// The regions whose journals, as this region has them, may lack revocations since the backup.
+    incomplete: BTreeSet<GroupId>,
 }
 
 #[derive(Debug, Default)]
@@ -38,67 +42,64 @@ struct Finding {
     descriptions: BTreeSet<String>,
 }
 
-/// What a restore stores for an object of the backup.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// The object as it is.
-    Unchanged,
-    /// This object, which gives less.
-    Narrowed(Vec<u8>),
-    /// Nothing.
-    LeftOut,
-}
-
-impl EndedSince {
-    /// Reads this region's journal, and its copies of those of `others`. `origin` is the group of the backup.
-    #[must_use]
-    pub fn of(state: &State, others: &[GroupId], origin: &str) -> Self {
-        let copy_of = |group| (group, copy::scope(group, JOURNAL, Some(&record::cluster())));
-        let journals: Vec<(&GroupId, Scope)> =
-            others.iter().map(copy_of).chain([(state.group(), journal::records())]).collect();
+impl Journals {
+    /// Reads this region's journal, and its copies of those of `others` and of the removed regions.
+    pub(super) fn of(state: &State, others: &[GroupId], taken: Taken<'_>) -> Self {
+        let removed = state.membership().removed_regions().iter().map(RegionName::as_str);
+        let removed = removed.chain([taken.group]).filter_map(|name| GroupId::new(name).ok());
+        let copies = others.iter().cloned().chain(removed).map(|group| (group.clone(), copy::journal(&group)));
+        let journals: BTreeMap<GroupId, Scope> = copies.chain([(state.group().clone(), journal::records())]).collect();
 
         let mut ended = Self::default();
         for (group, scope) in &journals {
+            let is_origin = group.as_str() == taken.group;
+            let header = scope.key(JOURNAL_HEADER).and_then(|key| record::decode::<Header>(state.get(&key)?));
+            let begins_later = is_origin && header.is_none_or(|header| header.complete_after > taken.revision);
+            if begins_later || !copy::has_whole_journal(state, group) {
+                ended.incomplete.insert(group.clone());
+            }
             for entry in state.list(scope, None).filter_map(|(_, object)| record::decode::<Entry>(object)) {
-                ended.entries.entry(entry.key.clone()).or_default().push((entry, group.as_str() == origin));
+                ended.entries.entry(entry.key.clone()).or_default().push((entry, is_origin));
             }
         }
         ended
     }
 
     /// Examines an object of the backup.
-    pub fn note(&mut self, key: &Key, bytes: &[u8]) {
+    pub(super) fn note(&mut self, key: &Key, bytes: &[u8]) {
         if let Some((_, finding)) = self.narrowed(key, bytes).filter(|(_, finding)| !finding.descriptions.is_empty()) {
             self.findings.insert(key.clone(), finding);
         }
     }
 
     /// Limits it to the workspaces that keep their ids. A copy has new uids and tokens, and shows all that the backup has.
-    pub fn keep(&mut self, kept: &BTreeSet<ClusterId>) {
+    pub(super) fn keep(&mut self, kept: &BTreeSet<ClusterId>) {
         self.findings.retain(|key, _| kept.contains(key.cluster_str()));
+        self.incomplete.retain(|_| !kept.is_empty());
     }
 
     /// The keys of the objects that are left out.
-    pub fn left_out(&self) -> impl Iterator<Item = &Key> {
+    pub(super) fn left_out(&self) -> impl Iterator<Item = &Key> {
         self.findings.iter().filter(|(_, finding)| finding.is_left_out).map(|(key, _)| key)
     }
 
-    /// What to store for an object that was examined.
-    #[must_use]
-    pub fn outcome(&self, key: &Key, bytes: &[u8]) -> Outcome {
-        match self.findings.get(key).and_then(|_| self.narrowed(key, bytes)) {
-            None => Outcome::Unchanged,
-            Some((_, Finding { is_left_out: true, .. })) => Outcome::LeftOut,
-            Some((object, _)) => Outcome::Narrowed(object.to_string().into_bytes()),
+    /// What to store for an object that was examined; `None` if it is left out.
+    pub(super) fn apply<'a>(&self, key: &Key, bytes: Cow<'a, [u8]>) -> Option<Cow<'a, [u8]>> {
+        match self.findings.get(key).and_then(|_| self.narrowed(key, &bytes)) {
+            None => Some(bytes),
+            Some((_, Finding { is_left_out: true, .. })) => None,
+            Some((object, _)) => Some(object.to_string().into_bytes().into()),
         }
     }
 
-    /// One line for each finding. `path_of` gives the path that a workspace of the backup gets.
-    pub fn notes(&self, path_of: impl Fn(&ClusterId) -> String) -> Vec<String> {
+    /// One line for each finding, and for each incomplete journal. `path_of` gives the path that a workspace of the backup gets.
+    pub(super) fn notes(&self, path_of: impl Fn(&ClusterId) -> String) -> Vec<String> {
         let all = self.findings.iter().flat_map(|(key, found)| found.descriptions.iter().map(move |text| (key, text)));
         let more = all.clone().count().checked_sub(NAMED_MAX).filter(|more| *more > 0);
         let line = |(key, text): (&Key, &String)| format!("in {}, {} {text}", path_of(&key.cluster()), named(key));
-        all.take(NAMED_MAX).map(line).chain(more.map(|more| format!("and {more} more revocations"))).collect()
+        let more = more.map(|more| format!("and {more} more revocations"));
+        let doubt = |group| format!("the journal of region {group} may lack revocations since the backup: repeat them");
+        all.take(NAMED_MAX).map(line).chain(more).chain(self.incomplete.iter().map(doubt)).collect()
     }
 
     /// Takes from an object what each later entry no longer gives. `None` if it has no entry.

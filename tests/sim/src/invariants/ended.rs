@@ -1,0 +1,98 @@
+//! A credential or a grant that has ended is not in force again, whatever is restored.
+
+use hanse_base::id::ClusterId;
+use hanse_store::key::Key;
+use hanse_store::published::{AGENTS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, SERVICE_ACCOUNTS};
+use hanse_store::state::State;
+use serde_json::Value;
+
+use super::{Broken, broken};
+use crate::client::objects::json_of;
+
+/// The hash of every agent's first invitation.
+pub const INVITATION: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
+/// The label by which a role is aggregated into another.
+pub const LABEL: &str = "example.org/part-of";
+
+/// What gives access.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CredentialKind {
+    /// A service account. Its tokens name its uid.
+    Account,
+    /// A token that names the uid of a Secret.
+    BoundToken,
+    /// A RoleBinding, which only the journal tells other regions of.
+    RoleBinding,
+    /// A ClusterRoleBinding, which is also published.
+    ClusterRoleBinding,
+    /// The invitation of a ClusterAgent.
+    Invitation,
+    /// The rules of a ClusterRole with the [`LABEL`].
+    AggregatedRules,
+}
+
+impl CredentialKind {
+    /// All kinds.
+    pub const ALL: [Self; 6] = [
+        Self::Account,
+        Self::BoundToken,
+        Self::RoleBinding,
+        Self::ClusterRoleBinding,
+        Self::Invitation,
+        Self::AggregatedRules,
+    ];
+}
+
+/// One credential.
+#[derive(Debug, Clone)]
+pub struct Credential {
+    /// The id of its workspace.
+    pub workspace: String,
+    /// Its kind.
+    pub kind: CredentialKind,
+    /// The name of its object. No other credential has it.
+    pub name: String,
+    /// The uid of that object.
+    pub uid: String,
+}
+
+impl Credential {
+    /// Its object, if the state serves its workspace.
+    fn object(&self, state: &State) -> Option<Value> {
+        let (resource, namespace) = match self.kind {
+            CredentialKind::Account => (SERVICE_ACCOUNTS, "default"),
+            CredentialKind::BoundToken => ("secrets", "default"),
+            CredentialKind::RoleBinding => ("rolebindings.rbac.authorization.k8s.io", "default"),
+            CredentialKind::ClusterRoleBinding => (CLUSTER_ROLE_BINDINGS, ""),
+            CredentialKind::Invitation => (AGENTS, ""),
+            CredentialKind::AggregatedRules => (CLUSTER_ROLES, ""),
+        };
+        let cluster = ClusterId::new(&self.workspace).ok()?;
+        state.cluster(&cluster).filter(|cluster| !cluster.deleting)?;
+        Some(json_of(&state.get(&Key::new(resource, &cluster, namespace, &self.name).ok()?)?.bytes()))
+    }
+
+    fn is_in_force(&self, object: &Value) -> bool {
+        match self.kind {
+            CredentialKind::Account | CredentialKind::BoundToken => object["metadata"]["uid"] == self.uid,
+            CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => object["subjects"][0].is_object(),
+            CredentialKind::Invitation => {
+                object["spec"]["tokenHash"] == INVITATION && object["status"]["tokenHash"] != INVITATION
+            }
+            CredentialKind::AggregatedRules => object["metadata"]["labels"][LABEL].is_string(),
+        }
+    }
+}
+
+/// Checks a state that includes all acknowledged writes, and has been compared with the other regions.
+///
+/// # Errors
+/// One of the ended credentials is in force.
+pub fn stay_ended<'a>(mut ended: impl Iterator<Item = &'a Credential>, state: &State) -> Result<(), Broken> {
+    match ended.find(|one| one.object(state).is_some_and(|object| one.is_in_force(&object))) {
+        Some(Credential { workspace, kind, name, .. }) => {
+            broken("ended", format!("the {kind:?} {name} of workspace {workspace} has ended, and is in force again"))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,205 @@
+//! Credentials and grants whose end the journals must keep: across the restore of their region, and across the deletion,
+//! the move and the restore of their workspace.
+//!
+//! The model forgets one as soon as `docs/operate/review.md` promises nothing for it.
+
+use std::time::Duration;
+
+use hanse_api_publication::copy;
+use hanse_store::format::WITH_REVOCATIONS;
+use hanse_store::state::State;
+use serde_json::{Value, json};
+
+use crate::invariants::ended::{Credential, CredentialKind, INVITATION, LABEL};
+use crate::invariants::refused::SPREAD;
+use crate::tenants::actor::Actor;
+use crate::tenants::model::Id;
+use crate::world::{group_of, region_name};
+
+const ACCOUNTS: &str = "api/v1/namespaces/default/serviceaccounts";
+const CLUSTER_ROLES: &str = "apis/rbac.authorization.k8s.io/v1/clusterroles";
+const IN_FORCE_MAX: usize = 8;
+
+/// A credential, and what has become of it.
+pub(super) struct Tracked {
+    credential: Credential,
+    /// The region that has issued it, and whose journal records its end.
+    region: usize,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    InForce,
+    /// Its end was acknowledged at this time.
+    Ended(Duration),
+    /// The journal has had the time to record the end, and to reach all regions.
+    Recorded,
+}
+
+impl Actor {
+    /// Performs one random action, or none.
+    pub(super) async fn act_on_credentials(&mut self) {
+        self.follow_credentials();
+        match self.credential_dice.below(100) {
+            0..8 => drop(self.issue_credentials().await),
+            8..13 => drop(self.end_credentials().await),
+            _ => {}
+        }
+    }
+
+    /// The credentials that no state may have in force.
+    pub(super) fn ended_credentials(&self) -> impl Iterator<Item = &Credential> {
+        let is_compared = self.model.unsettled_since.is_none();
+        self.credentials.iter().filter(move |one| is_compared && one.stage != Stage::InForce).map(|one| &one.credential)
+    }
+
+    /// Whether a credential of the workspace has only just ended.
+    pub(super) fn awaits_journal(&self, id: &str) -> bool {
+        self.credentials.iter().any(|one| one.credential.workspace == id && matches!(one.stage, Stage::Ended(_)))
+    }
+
+    /// Call this before a region loses its state. Its journal then exists only in the other regions' copies.
+    pub(super) fn lose_journal(&mut self, region: usize) {
+        let witnesses = self.living_regions().into_iter().filter(|other| *other != region);
+        let has_witness = witnesses.filter_map(|other| self.latest(other)).any(|state| has_journal(&state, region));
+        let is_settled = self.model.unsettled_since.is_none() && self.all_write_journals();
+        self.credentials.retain(|one| match one.stage {
+            Stage::InForce => true,
+            Stage::Ended(_) => false,
+            Stage::Recorded => is_settled && (one.region != region || has_witness),
+        });
+        if self.credentials.iter().any(|one| one.region == region && one.stage == Stage::Recorded) {
+            self.count("lose a region that has ended credentials");
+        }
+    }
+
+    /// Call this before a region with this state restores a workspace under its own id.
+    pub(super) fn revive_credentials(&mut self, id: &str, state: &State) {
+        let has_ended = |one: &Tracked| one.credential.workspace == id && one.stage != Stage::InForce;
+        self.credentials.retain(|one| !has_ended(one) || has_journal(state, one.region));
+        if self.credentials.iter().any(has_ended) {
+            self.count("restore a workspace that has ended credentials");
+        }
+    }
+
+    fn all_write_journals(&self) -> bool {
+        self.formats.iter().all(|format| *format >= WITH_REVOCATIONS)
+    }
+
+    /// Forgets the credentials that can no longer be ended where they were issued, and the ends that a fault has followed.
+    fn follow_credentials(&mut self) {
+        let (now, workspaces) = (self.now(), &self.model.workspaces);
+        let calm_from = self.moment(now).calm_from;
+        self.credentials.retain_mut(|one| match one.stage {
+            Stage::InForce => {
+                workspaces.get(&one.credential.workspace).is_some_and(|it| it.region == one.region && !it.is_ordered)
+            }
+            Stage::Ended(at) => {
+                if now >= at + SPREAD {
+                    one.stage = Stage::Recorded;
+                }
+                calm_from.is_some_and(|calm| calm <= at)
+            }
+            Stage::Recorded => true,
+        });
+    }
+
+    /// Gives one workspace two credentials. The end of the first keeps the journal's writer busy.
+    async fn issue_credentials(&mut self) -> Option<()> {
+        let in_force = self.credentials.iter().filter(|one| one.stage == Stage::InForce).count();
+        (in_force < IN_FORCE_MAX && self.all_write_journals()).then_some(())?;
+        let (id, one) = self.pick(|one| !one.is_ordered && !one.is_lost)?;
+        for _ in 0..2 {
+            let (kind, name) = (*self.credential_dice.pick(&CredentialKind::ALL), self.new_name("credential"));
+            let uid = self.issue(one.region, &id, kind, &name).await?;
+            let credential = Credential { workspace: id.clone(), kind, name, uid };
+            self.credentials.push(Tracked { credential, region: one.region, stage: Stage::InForce });
+        }
+        Some(())
+    }
+
+    /// Returns the uid of the credential's object.
+    async fn issue(&mut self, region: usize, id: &str, kind: CredentialKind, name: &str) -> Option<String> {
+        let mut object = match kind {
+            CredentialKind::Account | CredentialKind::BoundToken => json!({}),
+            CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => {
+                json!({"roleRef": {"kind": "ClusterRole", "name": "view"}, "subjects": [{"kind": "User", "name": name}]})
+            }
+            CredentialKind::Invitation => json!({"spec": {
+                "tokenHash": INVITATION, "tokenExpires": "2099-01-01T00:00:00Z", "owner": "kcp-admin",
+                "regions": [region_name(region).as_str()],
+            }}),
+            CredentialKind::AggregatedRules => {
+                let rule = json!({"clusterRoleSelectors": [{"matchLabels": {LABEL: name}}]});
+                let sum = json!({"metadata": {"name": format!("sum-of-{name}")}, "aggregationRule": rule});
+                self.done_in(region, "POST", (id, CLUSTER_ROLES), sum).await?;
+                let rules = json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["secrets"]}]);
+                json!({"metadata": {"labels": {LABEL: name}}, "rules": rules})
+            }
+        };
+        object["metadata"]["name"] = name.into();
+        let stored = self.done_in(region, "POST", (id, collection(kind)), object).await?;
+
+        if kind == CredentialKind::BoundToken {
+            let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Secret", "name": name}}});
+            self.done_in(region, "POST", (id, &format!("{ACCOUNTS}/default/token")), request).await?;
+        }
+        stored["metadata"]["uid"].as_str().map(str::to_owned)
+    }
+
+    /// Ends all credentials of one workspace, and sometimes deletes the workspace at once.
+    async fn end_credentials(&mut self) -> Option<()> {
+        let is_calm = self.moment(self.now()).calm_from.is_some_and(|calm| calm <= self.now());
+        (is_calm && self.model.unsettled_since.is_none() && self.all_write_journals()).then_some(())?;
+        let oldest = self.credentials.iter().find(|one| one.stage == Stage::InForce)?;
+        let (id, region): (Id, usize) = (oldest.credential.workspace.clone(), oldest.region);
+
+        let is_due = |one: &mut Tracked| one.credential.workspace == id && one.stage == Stage::InForce;
+        for Tracked { credential, .. } in Vec::from_iter(self.credentials.extract_if(.., is_due)) {
+            let (method, body, verb) = ending(credential.kind);
+            let (sent, rest) = (self.now(), format!("{}/{}", collection(credential.kind), credential.name));
+            if self.done_in(region, method, (&id, &rest), body).await.is_some() {
+                self.credentials.push(Tracked { credential, region, stage: Stage::Ended(sent) });
+                self.count(verb);
+            }
+        }
+
+        let one = self.model.workspaces.get(&id).filter(|_| self.credential_dice.happens(400_000))?.clone();
+        self.delete_through(region, &id, &one).await?;
+        self.count("delete a workspace right after a revocation");
+        Some(())
+    }
+}
+
+/// Whether a state has the whole journal of a region.
+fn has_journal(state: &State, region: usize) -> bool {
+    let group = group_of(region);
+    *state.group() == group || (copy::exists(state, &group) && copy::left_out(state, &group) == 0)
+}
+
+fn collection(kind: CredentialKind) -> &'static str {
+    match kind {
+        CredentialKind::Account => ACCOUNTS,
+        CredentialKind::BoundToken => "api/v1/namespaces/default/secrets",
+        CredentialKind::RoleBinding => "apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
+        CredentialKind::ClusterRoleBinding => "apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+        CredentialKind::Invitation => "apis/mounts.hanse.dev/v1alpha1/clusteragents",
+        CredentialKind::AggregatedRules => CLUSTER_ROLES,
+    }
+}
+
+/// The method and the body of the request that ends a credential, and the verb that counts it.
+fn ending(kind: CredentialKind) -> (&'static str, Value, &'static str) {
+    match kind {
+        CredentialKind::Account => ("DELETE", Value::Null, "delete a service account"),
+        CredentialKind::BoundToken => ("DELETE", Value::Null, "end a bound token"),
+        CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => ("DELETE", Value::Null, "delete a binding"),
+        CredentialKind::Invitation => {
+            ("PATCH", json!({"spec": {"tokenHash": "b".repeat(64)}}), "invite an agent again")
+        }
+        CredentialKind::AggregatedRules => {
+            ("PATCH", json!({"metadata": {"labels": {LABEL: null}}}), "take a role out of an aggregation")
+        }
+    }
+}
