@@ -14,6 +14,8 @@ use crate::review;
 const RESTART_MAX: Duration = Duration::from_secs(600);
 /// After this time the command prints the review as far as it has come.
 const COMPARISON_MAX: Duration = Duration::from_secs(20);
+/// The time for two daemons that reach each other to learn of each other's takeover.
+const RIVAL_MAX: Duration = Duration::from_secs(4);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Deserialize)]
@@ -111,6 +113,7 @@ pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: boo
     }
     let Lineage { lineage, url, .. } = restarted(&standby, &plan, &before)?;
     let review = compared(&standby, &plan);
+    watch_for_rival(&standby, &plan, &before)?;
     if as_json {
         let review = review.map(|(value, _)| value["review"].clone());
         return Ok(format!("{:#}\n", json!({"plan": answer, "lineage": lineage, "url": url, "review": review})));
@@ -163,13 +166,7 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
     while begun.elapsed() < RESTART_MAX {
         // The daemon does not respond while it restarts.
         let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
-        if let Some(rival) = now.as_ref().ok().and_then(|now| now.rival(before, &plan.name)) {
-            return Err(ClientError::Refused(format!(
-                "{rival} has taken region {} over at the same time, and counts: do not type this again; `hanse status` there \
-                 shows whether {} follows it",
-                plan.region, plan.name
-            )));
-        }
+        now.as_ref().map_or(Ok(()), |now| expect_no_rival(now, before, plan))?;
         match now {
             Ok(now) if now.lineage == before.lineage && !now.restarting => return Err(failed("has not taken over")),
             Ok(now) if now.lineage != before.lineage && now.leads => return Ok(now),
@@ -179,27 +176,46 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
     Err(failed("does not serve yet"))
 }
 
+/// Another daemon of the region may have taken it over, too. The two hear of each other only after both serve.
+fn watch_for_rival(standby: &Client, plan: &Plan, before: &Lineage) -> Result<(), ClientError> {
+    let begun = Instant::now();
+    while !plan.followers.is_empty() && begun.elapsed() < RIVAL_MAX {
+        let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
+        now.map_or(Ok(()), |now| expect_no_rival(&now, before, plan))?;
+        std::thread::sleep(LOOK_EVERY);
+    }
+    Ok(())
+}
+
+fn expect_no_rival(now: &Lineage, before: &Lineage, plan: &Plan) -> Result<(), ClientError> {
+    let Some(rival) = now.rival(before, &plan.name) else { return Ok(()) };
+    Err(ClientError::Refused(format!(
+        "{rival} has taken region {} over at the same time, and counts: do not type this again; `hanse status` there shows \
+         whether {} follows it",
+        plan.region, plan.name
+    )))
+}
+
 #[cfg(test)]
 mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::os::unix::net::UnixListener;
 
-    use serde_json::json;
+    use serde_json::{Value, json};
 
-    use super::restarted;
-    use crate::client::{Client, read};
+    use super::{Lineage, Plan, restarted, watch_for_rival};
+    use crate::client::{Client, ClientError, read};
 
-    #[test]
-    fn a_daemon_that_follows_a_rival_ends_the_wait() {
+    fn lineage(own: &str, leads: bool, begun_by: &str) -> Value {
+        let newest = json!({"lineage": own, "begun_by": begun_by});
+        json!({"lineage": own, "leads": leads, "restarting": false, "url": "", "newest": newest})
+    }
+
+    /// The error of a wait for eu-3, which gives these responses.
+    fn error_of<T>(responses: [Value; 2], wait: fn(&Client, &Plan, &Lineage) -> Result<T, ClientError>) -> String {
         let directory = tempfile::tempdir().unwrap();
         let socket = directory.path().join("admin.sock");
         let listener = UnixListener::bind(&socket).unwrap();
-        let lineage = |own: &str, leads: bool, begun_by: &str| {
-            let newest = json!({"lineage": own, "begun_by": begun_by});
-            json!({"lineage": own, "leads": leads, "restarting": false, "url": "", "newest": newest})
-        };
-        // A command that goes on waiting gets the second response, and succeeds.
-        let responses = [lineage("eu-b", false, "eu-2"), lineage("eu-c", true, "eu-3")];
         std::thread::spawn(move || {
             for response in responses {
                 let mut stream = BufReader::new(listener.accept().unwrap().0);
@@ -209,9 +225,21 @@ mod tests {
         });
 
         let plan = json!({"name": "eu-3", "region": "eu", "revision": 1, "loses_nothing": false, "lost_voters": [],
-            "followers": [], "unreachable": [], "outdated": []});
+            "followers": ["eu-2"], "unreachable": [], "outdated": []});
         let (client, before) = (Client::new(Some(socket), directory.path().into()), lineage("eu-a", false, "eu-1"));
-        let error = restarted(&client, &read(&plan).unwrap(), &read(&before).unwrap()).unwrap_err();
-        assert!(error.to_string().starts_with("eu-2 has taken region eu over"), "{error}");
+        wait(&client, &read(&plan).unwrap(), &read(&before).unwrap()).err().unwrap().to_string()
+    }
+
+    #[test]
+    fn a_daemon_that_follows_a_rival_ends_the_wait() {
+        // A command that goes on waiting gets the second response, and succeeds.
+        let error = error_of([lineage("eu-b", false, "eu-2"), lineage("eu-c", true, "eu-3")], restarted);
+        assert!(error.starts_with("eu-2 has taken region eu over"), "{error}");
+    }
+
+    #[test]
+    fn a_rival_is_named_although_the_daemon_has_served_first() {
+        let error = error_of([lineage("eu-b", true, "eu-3"), lineage("eu-c", false, "eu-2")], watch_for_rival);
+        assert!(error.starts_with("eu-2 has taken region eu over"), "{error}");
     }
 }
