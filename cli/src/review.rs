@@ -31,6 +31,7 @@ struct Review {
     undecided: Vec<Item>,
     people: Vec<LostPerson>,
     waiting: Vec<String>,
+    copied_at: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -49,10 +50,13 @@ impl ReviewCommand {
 
         let response: Response = client::read(&response)?;
         let (text, region) = (response.describe(), &response.region);
+        let limit = response.review.copied_at.as_ref().map_or_else(String::new, |time| {
+            format!("the newest copy in another region was of {time}: if the region served later, repeat the revocations of that time\n")
+        });
         Ok(match (text.is_empty(), self.confirm) {
-            (true, _) => format!("region {region} has nothing to review\n"),
-            (false, true) => format!("{text}the review of region {region} is confirmed\n"),
-            (false, false) => text + &response.advice(),
+            (true, _) => format!("region {region} has nothing to review\n{limit}"),
+            (false, true) => format!("{text}{limit}the review of region {region} is confirmed\n"),
+            (false, false) => text + &limit + &response.advice(),
         })
     }
 }
@@ -60,7 +64,7 @@ impl ReviewCommand {
 impl Response {
     /// The lists, each under its heading. Empty if there is nothing to review.
     pub(crate) fn describe(&self) -> String {
-        let Review { repeated, undecided, people, waiting } = &self.review;
+        let Review { repeated, undecided, people, waiting, .. } = &self.review;
         let section = |heading: &str, items: &[Item]| {
             let line = |item: &Item| match &item.workspace {
                 Some(workspace) => format!("{workspace}: {}", item.text),

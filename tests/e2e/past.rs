@@ -207,9 +207,9 @@ async fn the_backup_of_a_workspace_revives_no_token_and_no_grant() -> Result<()>
              k create token ended >$name.ended; k create token kept >$name.kept
              k create token kept --bound-object-kind Secret --bound-object-name anchor >$name.bound
              hanse grant eve edit root:$name; hanse grant ann edit root:$name
-             hanse backup workspace root:$name -q --to $name.backup; k delete secret anchor
+             hanse backup workspace root:$name -q --to $name.backup
              [ $name != moved ] || hanse ws move root:moved --region eu --unpin
-             k delete sa ended; hanse revoke eve edit root:$name
+             k delete secret anchor; k delete sa ended; hanse revoke eve edit root:$name
            done"#,
         &[],
     ))?;
@@ -255,7 +255,10 @@ async fn the_revocations_of_a_removed_region_hold_in_the_backups_of_its_workspac
 
     shell.run_all(&[
         works("await hanse region remove us --force; sleep 2", &[]),
-        works("hanse restore workspace --from shop.backup --to root:shop --region eu", &["default/ended was deleted"]),
+        works(
+            "hanse restore workspace --from shop.backup --to root:shop --region eu",
+            &["default/ended was deleted", "the journal of region us may lack"],
+        ),
         works("await at eu-1 root:shop --token $(cat kept.token) auth whoami", &[]),
         fails("at eu-1 root:shop --token $(cat ended.token) auth whoami", &["must be logged in"]),
     ])?;
@@ -276,7 +279,10 @@ async fn a_restored_workspace_is_no_finding_when_its_region_is_restored() -> Res
     let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);
     lose(&mut federation, &shell, "us-1", &restore).await?;
 
-    shell.run(&works("hanse review --region us >review && ! grep 'renamed\\|another home' review", &[]))?;
+    shell.run(&works(
+        "hanse review --region us >review && ! grep 'renamed\\|another home' review && cat review",
+        &["the newest copy in another region was of 20"],
+    ))?;
     end(federation)
 }
 

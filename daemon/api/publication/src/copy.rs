@@ -76,7 +76,7 @@ pub fn journal(group: &GroupId) -> Scope {
 /// Whether no entry of a group's journal was omitted for lack of space.
 #[must_use]
 pub fn has_whole_journal(state: &State, group: &GroupId) -> bool {
-    left_out_of(state, group, &record::cluster()) == 0
+    left_out_of(state, group, &record::cluster()) == 0 && state.get(&overflow_key(group)).is_none()
 }
 
 /// The removed regions of whose copy more is left than the journal.

@@ -6,6 +6,7 @@
 //! only for an object that has lost something, and keeps it current from then on. The journal has a fixed size. Its
 //! *header* tells from which revision on it is complete.
 
+mod entries;
 mod keeper;
 
 use std::collections::BTreeMap;

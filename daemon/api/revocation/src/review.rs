@@ -115,6 +115,9 @@ pub struct Review {
     pub people: Vec<LostPerson>,
     /// The regions that have not been compared yet.
     pub waiting: Vec<GroupId>,
+    /// The time of the newest copy, if that is too recent for a doubt. Nobody can tell whether the lost lineage has ended
+    /// then, or was only cut off.
+    pub copied_at: Option<String>,
 }
 
 /// One line of a [`Review`].
@@ -150,6 +153,8 @@ impl Review {
             // Version 0.3 has met the other regions without a comparison, and has told the operator what to repeat.
             let is_from_before = !others.is_empty() && state.count(&record::scope(COMPARED)) == 0;
             let doubt = doubt(state, restored).filter(|_| review.waiting.is_empty() && !is_from_before);
+            review.copied_at =
+                newest_copy(state, restored).filter(|_| doubt.is_none()).map(|(_, copy_ms)| shown(copy_ms));
             review.undecided.extend(doubt.map(|text| Item { workspace: None, text, region: None }));
         }
         review
@@ -162,18 +167,27 @@ impl Review {
     }
 }
 
-/// The revocations that none of the compared regions can have seen.
-fn doubt(state: &State, restored: &Restored) -> Option<String> {
+/// The comparison with the newest copy, and the time of that copy.
+fn newest_copy(state: &State, restored: &Restored) -> Option<(Compared, u64)> {
     let scope = record::scope(COMPARED);
     let compared = state.list(&scope, None).filter_map(|(_, object)| record::decode::<Compared>(object));
     let newest = compared.filter(|compared| compared.begun == restored.begun).max_by_key(|compared| compared.copy_ms);
-    let Some((newest, copy_ms)) = newest.and_then(|newest| Some((newest.clone(), newest.copy_ms?))) else {
+    newest.and_then(|newest| Some((newest.clone(), newest.copy_ms?)))
+}
+
+fn shown(time_ms: u64) -> String {
+    Moment::from_unix_ms(time_ms).format(Precision::Seconds)
+}
+
+/// The revocations that none of the compared regions can have seen.
+fn doubt(state: &State, restored: &Restored) -> Option<String> {
+    let Some((newest, copy_ms)) = newest_copy(state, restored) else {
         return Some(
             "no other region had a copy to compare: repeat all revocations that the old state lacks".to_owned(),
         );
     };
 
-    let time = Moment::from_unix_ms(copy_ms).format(Precision::Seconds);
+    let time = shown(copy_ms);
     if !newest.has_journal {
         Some(format!(
             "no other region had all revocations in Roles, RoleBindings, service accounts, token Secrets and claims: repeat \

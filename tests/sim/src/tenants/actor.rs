@@ -243,14 +243,25 @@ impl Actor {
         let lost = self.pick(|one| one.is_lost && !one.is_ordered).filter(|_| self.dice.happens(500_000));
         let (id, one) = lost.or_else(|| self.left_parent()).or_else(|| self.pick(|one| !one.is_ordered))?;
         let region = self.region();
-        self.delete_through(region, &id, &one).await
+        let uid = self.uid_of(region, &id, &one).await?;
+        self.delete_through(region, (&id, &uid), &one).await
     }
 
-    pub(super) async fn delete_through(&mut self, region: usize, id: &str, one: &Workspace) -> Option<()> {
+    /// The uid of a Workspace, if a region shows it at its place.
+    pub(super) async fn uid_of(&mut self, region: usize, id: &str, one: &Workspace) -> Option<Value> {
+        let place = (&*one.parent, &*format!("{WORKSPACES}/{}", one.name));
+        let mut found = self.done_in(region, "GET", place, Value::Null).await?;
+        (found["spec"]["cluster"] == id).then(|| found["metadata"]["uid"].take())
+    }
+
+    pub(super) async fn delete_through(
+        &mut self,
+        region: usize,
+        (id, uid): (&str, &Value),
+        one: &Workspace,
+    ) -> Option<()> {
         let (rest, begun) = (format!("{WORKSPACES}/{}", one.name), self.now());
-        let found = self.done_in(region, "GET", (&one.parent, &rest), Value::Null).await;
-        let found = found.filter(|found| found["spec"]["cluster"] == id)?;
-        let options = json!({"preconditions": {"uid": found["metadata"]["uid"]}});
+        let options = json!({"preconditions": {"uid": uid}});
         let is_sure = match self.send_in(region, "DELETE", (&one.parent, &rest), options).await {
             Outcome::Done(_) => true,
             Outcome::Unknown => false,

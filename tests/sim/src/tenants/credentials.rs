@@ -60,16 +60,20 @@ impl Actor {
     }
 
     /// Call this before a region loses its state. Its journal then exists only in the other regions' copies.
-    pub(super) fn lose_journal(&mut self, region: usize) {
-        let witnesses = self.living_regions().into_iter().filter(|other| *other != region);
-        let has_witness = witnesses.filter_map(|other| self.latest(other)).any(|state| has_journal(&state, region));
+    pub(super) async fn lose_journal(&mut self, region: usize) {
+        let is_recorded_there = |one: &Tracked| one.region == region && one.stage == Stage::Recorded;
+        let witness = self.living_regions().into_iter().find(|other| *other != region);
+        let has_witness = match witness.filter(|_| self.credentials.iter().any(is_recorded_there)) {
+            Some(witness) => self.state(witness).await.is_some_and(|state| has_journal(&state, region)),
+            None => false,
+        };
         let is_settled = self.model.unsettled_since.is_none() && self.all_write_journals();
         self.credentials.retain(|one| match one.stage {
             Stage::InForce => true,
             Stage::Ended(_) => false,
             Stage::Recorded => is_settled && (one.region != region || has_witness),
         });
-        if self.credentials.iter().any(|one| one.region == region && one.stage == Stage::Recorded) {
+        if self.credentials.iter().any(is_recorded_there) {
             self.count("lose a region that has ended credentials");
         }
     }
@@ -154,6 +158,8 @@ impl Actor {
         (is_calm && self.model.unsettled_since.is_none() && self.all_write_journals()).then_some(())?;
         let oldest = self.credentials.iter().find(|one| one.stage == Stage::InForce)?;
         let (id, region): (Id, usize) = (oldest.credential.workspace.clone(), oldest.region);
+        let one = self.model.workspaces.get(&id)?.clone();
+        let uid = if self.credential_dice.happens(500_000) { self.uid_of(region, &id, &one).await } else { None };
 
         let is_due = |one: &mut Tracked| one.credential.workspace == id && one.stage == Stage::InForce;
         for Tracked { credential, .. } in Vec::from_iter(self.credentials.extract_if(.., is_due)) {
@@ -165,8 +171,7 @@ impl Actor {
             }
         }
 
-        let one = self.model.workspaces.get(&id).filter(|_| self.credential_dice.happens(400_000))?.clone();
-        self.delete_through(region, &id, &one).await?;
+        self.delete_through(region, (&id, &uid?), &one).await?;
         self.count("delete a workspace right after a revocation");
         Some(())
     }
@@ -175,7 +180,7 @@ impl Actor {
 /// Whether a state has the whole journal of a region.
 fn has_journal(state: &State, region: usize) -> bool {
     let group = group_of(region);
-    *state.group() == group || (copy::exists(state, &group) && copy::left_out(state, &group) == 0)
+    *state.group() == group || (copy::exists(state, &group) && copy::has_whole_journal(state, &group))
 }
 
 fn collection(kind: CredentialKind) -> &'static str {

@@ -152,9 +152,9 @@ impl Actor {
     pub(super) async fn strike(&mut self, disaster: Disaster) {
         match disaster {
             Disaster::Restore(region, _) | Disaster::EmptyStart(region) | Disaster::Loss(region) => {
-                self.lose_journal(region)
+                self.lose_journal(region).await;
             }
-            Disaster::Takeover(_) => self.lose_journal(0),
+            Disaster::Takeover(_) => self.lose_journal(0).await,
             Disaster::Drill(..) | Disaster::Lag(_) => {}
         }
         self.shared.notes().disaster = Some(disaster);

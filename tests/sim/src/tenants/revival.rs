@@ -88,7 +88,7 @@ impl Actor {
     }
 
     /// A state of a region that includes all acknowledged writes.
-    pub(super) fn latest(&self, region: usize) -> Option<State> {
+    fn latest(&self, region: usize) -> Option<State> {
         self.observer.owners(|owners| owners.state(&group_of(region)).cloned())
     }
 }

@@ -54,8 +54,9 @@ impl Journals {
         for (group, scope) in &journals {
             let is_origin = group.as_str() == taken.group;
             let header = scope.key(JOURNAL_HEADER).and_then(|key| record::decode::<Header>(state.get(&key)?));
-            let begins_later = is_origin && header.is_none_or(|header| header.complete_after > taken.revision);
-            if begins_later || !copy::has_whole_journal(state, group) {
+            let begins_later = header.is_none_or(|header| header.complete_after > taken.revision);
+            // A removed region may have served for a while after the last copy.
+            if (is_origin && (begins_later || state.is_removed(group))) || !copy::has_whole_journal(state, group) {
                 ended.incomplete.insert(group.clone());
             }
             for entry in state.list(scope, None).filter_map(|(_, object)| record::decode::<Entry>(object)) {
@@ -98,7 +99,9 @@ impl Journals {
         let more = all.clone().count().checked_sub(NAMED_MAX).filter(|more| *more > 0);
         let line = |(key, text): (&Key, &String)| format!("in {}, {} {text}", path_of(&key.cluster()), named(key));
         let more = more.map(|more| format!("and {more} more revocations"));
-        let doubt = |group| format!("the journal of region {group} may lack revocations since the backup: repeat them");
+        let doubt = |group| {
+            format!("the journal of region {group} may lack revocations since the backup: repeat those not named here")
+        };
         all.take(NAMED_MAX).map(line).chain(more).chain(self.incomplete.iter().map(doubt)).collect()
     }
 

@@ -61,10 +61,10 @@ impl Narrowed {
             return Ok(());
         }
         if !selects_within(&after, &before) {
-            return Err(format!("got the aggregation rule {rule}"));
+            return Err(format!("got the aggregation rule {}", shown(&after)));
         }
         self.role["aggregationRule"] = rule.clone();
-        self.reasons.push("got a narrower aggregation rule".to_owned());
+        self.reasons.push(format!("got the narrower aggregation rule {}", shown(&after)));
         Ok(())
     }
 
@@ -89,7 +89,8 @@ impl Narrowed {
         let gives_more =
             |rule: &Vec<Selector>| selects(rule, Some(&kept)) && (is_left(rule) || !selects(rule, Some(&older)));
         if aggregations.iter().any(gives_more) {
-            return Err("got other labels, and another role no longer aggregates it".to_owned());
+            let left = Vec::from_iter(aggregations.iter().filter(|rule| is_left(rule)).map(|rule| shown(rule)));
+            return Err(format!("got other labels, and has left the aggregation by {}", left.join(" and by ")));
         }
         if kept.len() < older.len() {
             let lost = older.iter().filter(|(key, _)| !kept.contains_key(*key));
@@ -98,6 +99,13 @@ impl Narrowed {
         }
         Ok(())
     }
+}
+
+/// Whether a label has changed that one of the newer version's [`AGGREGATIONS`] reads.
+pub(crate) fn has_changed_selected_label(older: &Value, newer: &Value) -> bool {
+    let all = Vec::from_iter(items(&newer[AGGREGATIONS]).iter().flat_map(selectors));
+    let mut terms = all.iter().flat_map(Selector::requirements);
+    terms.any(|term| metadata::label(older, &term.key) != metadata::label(newer, &term.key))
 }
 
 /// The rules that both versions have; `None` if the newer one has all of the older one's.
@@ -109,6 +117,10 @@ fn common_rules(older: &Value, newer: &Value) -> Result<Option<Vec<Rule>>, Undec
 fn selectors(rule: &Value) -> Vec<Selector> {
     let all = items(&rule["clusterRoleSelectors"]).iter();
     all.filter_map(|selector| Selector::from_object(selector, "").ok()).collect()
+}
+
+fn shown(rule: &[Selector]) -> String {
+    format!("`{}`", Vec::from_iter(rule.iter().map(Selector::to_string)).join("` or `"))
 }
 
 /// Whether each selector of one aggregation rule selects no more than some selector of the other.

@@ -220,6 +220,30 @@ async fn a_role_whose_rules_an_aggregation_has_replaced_does_not_get_them_back()
 }
 
 #[tokio::test]
+async fn a_role_with_a_new_label_leaves_an_aggregation_whose_rule_becomes_stricter_later() {
+    let all = world().await;
+    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
+    let sum = |tiers: &[&str]| {
+        let selector = json!({"matchExpressions": [{"key": "tier", "operator": "In", "values": tiers}]});
+        json!({"metadata": {"name": "sum"}, "aggregationRule": {"clusterRoleSelectors": [selector]}})
+    };
+    let part = |tier: &str| json!({"metadata": {"name": "part", "labels": {"tier": tier}}});
+    us.post(&roles, &sum(&["a", "b"])).await.expect(201);
+    us.post(&roles, &part("a")).await.expect(201);
+    let saved = backup(us);
+
+    for (name, patch) in [("part", part("b")), ("sum", sum(&["a"]))] {
+        us.merge(&format!("{roles}/{name}"), &patch).await.expect(200);
+        spread(&all).await;
+    }
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    let expected =
+        ["ClusterRole part lost the label tier=a", "ClusterRole sum got the narrower aggregation rule `tier in (a)`"];
+    assert_eq!(texts(&review(us).await.repeated), expected);
+}
+
+#[tokio::test]
 async fn an_aggregated_role_that_was_created_again_with_less_is_listed() {
     let all = world().await;
     let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
@@ -523,7 +547,7 @@ async fn one_tenants_churn_leaves_the_others_entries_in_the_journal() {
     spread(&all).await;
     let usage = us.home.read_local().usage(&hanse_store::record::cluster());
     assert!((1 << 20..2 << 20).contains(&usage.bytes), "{usage:?}");
-    let doubt = "the journal of region us may lack revocations since the backup: repeat them";
+    let doubt = "the journal of region us may lack revocations since the backup: repeat those not named here";
     assert_eq!(restored_accounts(us, &saved, []).1, [doubt]);
 
     restore(us, &saved);

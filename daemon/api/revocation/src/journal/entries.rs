@@ -1,0 +1,192 @@
+//! Derives the entries of the journal from events. Pure functions.
+//!
+//! Each event is judged as of its own revision. Its workspace may have been deleted or moved by the time it is read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hanse_base::id::ClusterId;
+use hanse_base::mutant::Mutant;
+use hanse_schema::metadata;
+use hanse_store::event_kind::EventKind;
+use hanse_store::history::Event;
+use hanse_store::key::{Key, Scope};
+use hanse_store::object::Object;
+use hanse_store::published::{CLUSTER_ROLES, SERVICE_ACCOUNTS};
+use hanse_store::record;
+use hanse_store::state::State;
+use hanse_store::txn::Operation;
+use serde_json::Value;
+
+use super::{Entry, Version, entry_key, is_small, records, stored_entry};
+use crate::narrowing::{
+    AGGREGATIONS, SECRETS, access_fields, aggregation_rules, has_changed_selected_label, narrow_in_force,
+};
+use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES, SHARED};
+use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
+use hanse_api_kinds::stored_object::parsed;
+use hanse_api_publication::copy;
+use hanse_api_publication::excerpt::scope;
+
+pub(super) const NAMESPACES: &str = "namespaces";
+/// The examined resources that a namespace holds.
+const NAMESPACED: [&str; 4] = [ROLE_BINDINGS, ROLES, SERVICE_ACCOUNTS, SECRETS];
+
+/// The writes that bring the entries up to the events. The events of each object are in order.
+pub(super) fn entries(state: &State, events: &[Arc<Event>], at_ms: u64) -> Vec<Operation> {
+    let (changed, aggregations, reaggregated) = Default::default();
+    let mut update = Update { state, at_ms, changed, aggregations, reaggregated };
+    for event in events.iter().filter(|event| is_deliberate(state, event)).flat_map(|event| expanded(state, event)) {
+        if may_matter(state, &event) {
+            update.examine(&event);
+        }
+    }
+    update.renew_aggregations();
+    update.changed.iter().map(|(entry_key, entry)| record::put(entry_key, entry)).collect()
+}
+
+/// What some events change in the journal.
+struct Update<'a> {
+    state: &'a State,
+    at_ms: u64,
+    changed: BTreeMap<Key, Entry>,
+    /// The results of [`aggregations_at`] so far.
+    aggregations: BTreeMap<ClusterId, Option<Value>>,
+    /// The logical clusters in which a role has got another aggregation rule.
+    reaggregated: BTreeSet<ClusterId>,
+}
+
+impl Update<'_> {
+    fn examine(&mut self, event: &Event) {
+        let Some(entry_key) = entry_key(&event.key) else { return };
+        let last = self.changed.get(&entry_key).cloned().or_else(|| stored_entry(self.state, &entry_key));
+        if last.as_ref().is_some_and(|last| last.revision >= event.revision) {
+            return;
+        }
+
+        let previous = event.previous.as_ref().and_then(|object| parsed(&object.bytes()).ok());
+        let object = (event.kind != EventKind::Deleted).then_some(&event.object);
+        let mut fields = object.and_then(|object| access_fields(&event.key, object));
+        let (mut may_lose, mut fits) = (false, true);
+        if let Some(role) = fields.as_mut().filter(|_| event.key.resource() == CLUSTER_ROLES) {
+            let before = previous.as_ref().unwrap_or(&Value::Null);
+            let has_other_rule = previous.is_some() && before["aggregationRule"] != role["aggregationRule"];
+            let is_relabelled = previous.is_some() && metadata::labels(before) != metadata::labels(role);
+            self.reaggregated.extend(has_other_rule.then(|| event.key.cluster()));
+            if has_other_rule || is_relabelled || last.is_some() {
+                let rules = self.aggregations.entry(event.key.cluster());
+                fits = set_aggregations(role, rules.or_insert_with(|| aggregations_at(self.state, event)).as_ref());
+            }
+            // These take permissions away later: by the controller's write, or by a stricter rule of another role.
+            may_lose = has_other_rule || (is_relabelled && has_changed_selected_label(before, role));
+        }
+
+        let has_lost = narrow_in_force(self.state, &event.key, previous.as_ref(), fields.as_ref()).is_some();
+        let version = if fits { Version::of(fields) } else { Version::TooLarge };
+        if has_lost || may_lose || !fits || last.is_some_and(|last| last.version != version) {
+            let entry = Entry { key: event.key.clone(), revision: event.revision, version, at_ms: self.at_ms };
+            self.changed.insert(entry_key, entry);
+        }
+    }
+
+    /// Gives the entries of the other ClusterRoles the new aggregation rules. Their own labels and revisions stay.
+    fn renew_aggregations(&mut self) {
+        for cluster in &self.reaggregated {
+            let scope = Scope { namespace: Some(cluster.to_string()), ..records() };
+            for (entry_key, object) in self.state.list(&scope, None) {
+                let entry = record::decode::<Entry>(object).filter(|entry| entry.key.resource() == CLUSTER_ROLES);
+                let Some(mut entry) = entry.filter(|_| !self.changed.contains_key(entry_key)) else { continue };
+                let Version::Fields(mut role) = entry.version.clone() else { continue };
+
+                let fits = set_aggregations(&mut role, self.aggregations.get(cluster).and_then(Option::as_ref));
+                let version = if fits { Version::of(Some(role)) } else { Version::TooLarge };
+                if std::mem::replace(&mut entry.version, version) != entry.version {
+                    self.changed.insert(entry_key.clone(), entry);
+                }
+            }
+        }
+    }
+}
+
+/// Returns false if there are too many rules for an entry.
+fn set_aggregations(role: &mut Value, rules: Option<&Value>) -> bool {
+    let Some((role, rules)) = role.as_object_mut().zip(rules) else { return false };
+    role.insert(AGGREGATIONS.to_owned(), rules.clone());
+    true
+}
+
+/// The event itself, or for the start of a namespace's deletion the deletions of its objects. Their own events may come
+/// only after the deletion of the workspace has begun.
+fn expanded(state: &State, event: &Arc<Event>) -> Vec<Arc<Event>> {
+    if event.key.resource() != NAMESPACES {
+        return vec![Arc::clone(event)];
+    }
+    let begins = event.object.deleting() && event.previous.as_ref().is_some_and(|previous| !previous.deleting());
+    // In a live workspace, a namespace that has gone has had all its events.
+    let is_pending =
+        || !is_live(state, &event.key.cluster()) || state.get(&event.key).is_some_and(|now| now.deleting());
+    if !begins || !is_pending() {
+        return Vec::new();
+    }
+
+    let in_namespace = |resource| Scope {
+        namespace: Some(event.key.name().to_owned()),
+        ..scope(resource, Some(&event.key.cluster()))
+    };
+    let deletion = |(key, object): (Key, Arc<Object>)| {
+        Arc::new(Event {
+            kind: EventKind::Deleted,
+            key,
+            previous: Some(Arc::clone(&object)),
+            object,
+            ..Event::clone(event)
+        })
+    };
+    NAMESPACED
+        .into_iter()
+        .flat_map(|resource| objects_at(state, &in_namespace(resource), event))
+        .map(deletion)
+        .collect()
+}
+
+/// Whether an event is no part of the deletion or the move of its workspace. Those revoke nothing.
+fn is_deliberate(state: &State, event: &Event) -> bool {
+    let is_late = Mutant::JournalAsksLate.lives() && !is_live(state, &event.key.cluster());
+    (event.is_in_live_cluster && !is_late) || event.key.cluster_str() == SHARED
+}
+
+fn is_live(state: &State, cluster: &ClusterId) -> bool {
+    state.cluster(cluster).is_some_and(|cluster| !cluster.deleting)
+}
+
+/// Whether an event can take access away, or outdate an entry. It parses nothing: most Secrets hold no token.
+fn may_matter(state: &State, event: &Event) -> bool {
+    let is_token = |object: &Arc<Object>| object.contains_word("kubernetes.io/service-account-token");
+    match event.key.resource() {
+        SECRETS => event.previous.as_ref().is_some_and(|previous| is_token(previous) || has_entry(state, &event.key)),
+        // A new account has another uid, so the entry of its predecessor holds. A new workspace has none.
+        SERVICE_ACCOUNTS | LOGICAL_CLUSTERS => event.previous.is_some(),
+        _ => true,
+    }
+}
+
+/// Whether an object has an entry here, or in a former home of its workspace, which may have bound tokens to it.
+fn has_entry(state: &State, key: &Key) -> bool {
+    let Some(own) = entry_key(key) else { return false };
+    let copy_in = |home| copy::journal(home).key(&format!("{}/{}", own.namespace(), own.name()));
+    let former = state.custody(&key.cluster()).into_iter().flat_map(|custody| &custody.former);
+    state.get(&own).is_some() || former.filter_map(copy_in).any(|copy| state.get(&copy).is_some())
+}
+
+/// The value of [`AGGREGATIONS`] in the event's logical cluster; `None` if no entry can hold it.
+fn aggregations_at(state: &State, event: &Event) -> Option<Value> {
+    let roles = objects_at(state, &scope(CLUSTER_ROLES, Some(&event.key.cluster())), event);
+    Some(aggregation_rules(roles.iter().map(|(_, role)| &**role))).filter(is_small)
+}
+
+/// The objects of a scope in the event's logical cluster. Those of one that has gone since are read as of the event.
+fn objects_at(state: &State, scope: &Scope, event: &Event) -> Vec<(Key, Arc<Object>)> {
+    let has_gone = !is_live(state, &event.key.cluster());
+    let past = has_gone.then(|| state.list_at(scope, event.revision, None, usize::MAX).ok()).flatten();
+    past.unwrap_or_else(|| state.list(scope, None).map(|(key, object)| (key.clone(), Arc::clone(object))).collect())
+}
