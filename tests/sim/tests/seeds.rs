@@ -45,7 +45,7 @@ fn no_seed_breaks_a_promise() {
 #[ignore = "slow: four runs"]
 fn the_life_of_tenants_breaks_no_promise_and_repeats() {
     let (shape, mut verbs) = (Shape { tenants: Some(true), daemons: Some(1), ..shape() }, BTreeSet::new());
-    for seed in 1..=3 {
+    for seed in [1, 9, 11] {
         let report = run(seed, &shape, 0).unwrap();
         let again =
             format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --daemons 1 --tenants true");
@@ -63,7 +63,7 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "see consumers in the console",
     ];
     let of_people = ["add a user under a reused name", "remove a user", "a user gets in", "a user is refused"];
-    let of_credentials = ["delete a service account", "end a bound token", "invite an agent again"];
+    let of_credentials = ["delete a service account", "take a role out of an aggregation", "invite an agent again"];
     let of_disasters = [
         "revoke a name everywhere",
         "restore root",
@@ -157,8 +157,16 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 #[test]
 #[ignore = "slow: a run of tenants"]
 fn tenants_move_and_are_restored_under_their_own_ids() {
-    let verbs = move_in(1, true, None);
-    for verb in ["restore under its own id", "bequeath a tombstone", "forget a tombstone"] {
+    let verbs = move_in(2, true, None);
+    let of_credentials = [
+        "end a bound token",
+        "delete a namespace",
+        "delete a workspace right after a revocation",
+        "restore a workspace that has ended credentials",
+    ];
+    for verb in
+        ["restore under its own id", "bequeath a tombstone", "forget a tombstone"].into_iter().chain(of_credentials)
+    {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
 }

@@ -19,6 +19,8 @@ pub const LABEL: &str = "example.org/part-of";
 pub enum CredentialKind {
     /// A service account. Its tokens name its uid.
     Account,
+    /// The account `default` of a namespace, which ends with that.
+    Namespace,
     /// A token that names the uid of a Secret.
     BoundToken,
     /// A RoleBinding, which only the journal tells other regions of.
@@ -33,8 +35,9 @@ pub enum CredentialKind {
 
 impl CredentialKind {
     /// All kinds.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Account,
+        Self::Namespace,
         Self::BoundToken,
         Self::RoleBinding,
         Self::ClusterRoleBinding,
@@ -59,7 +62,14 @@ pub struct Credential {
 impl Credential {
     /// Its object, if the state serves its workspace.
     fn object(&self, state: &State) -> Option<Value> {
+        let cluster = ClusterId::new(&self.workspace).ok()?;
+        state.cluster(&cluster).filter(|cluster| !cluster.deleting)?;
+        let get = |resource, namespace, name| state.get(&Key::new(resource, &cluster, namespace, name).ok()?);
         let (resource, namespace) = match self.kind {
+            CredentialKind::Namespace => {
+                get("namespaces", "", &self.name).filter(|namespace| !namespace.deleting())?;
+                return Some(json_of(&get(SERVICE_ACCOUNTS, &self.name, "default")?.bytes()));
+            }
             CredentialKind::Account => (SERVICE_ACCOUNTS, "default"),
             CredentialKind::BoundToken => ("secrets", "default"),
             CredentialKind::RoleBinding => ("rolebindings.rbac.authorization.k8s.io", "default"),
@@ -67,14 +77,14 @@ impl Credential {
             CredentialKind::Invitation => (AGENTS, ""),
             CredentialKind::AggregatedRules => (CLUSTER_ROLES, ""),
         };
-        let cluster = ClusterId::new(&self.workspace).ok()?;
-        state.cluster(&cluster).filter(|cluster| !cluster.deleting)?;
-        Some(json_of(&state.get(&Key::new(resource, &cluster, namespace, &self.name).ok()?)?.bytes()))
+        Some(json_of(&get(resource, namespace, &self.name)?.bytes()))
     }
 
     fn is_in_force(&self, object: &Value) -> bool {
         match self.kind {
-            CredentialKind::Account | CredentialKind::BoundToken => object["metadata"]["uid"] == self.uid,
+            CredentialKind::Account | CredentialKind::Namespace | CredentialKind::BoundToken => {
+                object["metadata"]["uid"] == self.uid
+            }
             CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => object["subjects"][0].is_object(),
             CredentialKind::Invitation => {
                 object["spec"]["tokenHash"] == INVITATION && object["status"]["tokenHash"] != INVITATION

@@ -16,6 +16,7 @@ use crate::tenants::actor::Actor;
 use crate::tenants::model::Id;
 use crate::world::{group_of, region_name};
 
+const NAMESPACES: &str = "api/v1/namespaces";
 const ACCOUNTS: &str = "api/v1/namespaces/default/serviceaccounts";
 const CLUSTER_ROLES: &str = "apis/rbac.authorization.k8s.io/v1/clusterroles";
 const IN_FORCE_MAX: usize = 8;
@@ -126,7 +127,7 @@ impl Actor {
     /// Returns the uid of the credential's object.
     async fn issue(&mut self, region: usize, id: &str, kind: CredentialKind, name: &str) -> Option<String> {
         let mut object = match kind {
-            CredentialKind::Account | CredentialKind::BoundToken => json!({}),
+            CredentialKind::Account | CredentialKind::Namespace | CredentialKind::BoundToken => json!({}),
             CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => {
                 json!({"roleRef": {"kind": "ClusterRole", "name": "view"}, "subjects": [{"kind": "User", "name": name}]})
             }
@@ -143,8 +144,12 @@ impl Actor {
             }
         };
         object["metadata"]["name"] = name.into();
-        let stored = self.done_in(region, "POST", (id, collection(kind)), object).await?;
+        let mut stored = self.done_in(region, "POST", (id, collection(kind)), object).await?;
 
+        if kind == CredentialKind::Namespace {
+            let account = format!("{NAMESPACES}/{name}/serviceaccounts/default");
+            stored = self.done_in(region, "GET", (id, &account), Value::Null).await?;
+        }
         if kind == CredentialKind::BoundToken {
             let request = json!({"spec": {"boundObjectRef": {"apiVersion": "v1", "kind": "Secret", "name": name}}});
             self.done_in(region, "POST", (id, &format!("{ACCOUNTS}/default/token")), request).await?;
@@ -186,6 +191,7 @@ fn has_journal(state: &State, region: usize) -> bool {
 fn collection(kind: CredentialKind) -> &'static str {
     match kind {
         CredentialKind::Account => ACCOUNTS,
+        CredentialKind::Namespace => NAMESPACES,
         CredentialKind::BoundToken => "api/v1/namespaces/default/secrets",
         CredentialKind::RoleBinding => "apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
         CredentialKind::ClusterRoleBinding => "apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
@@ -198,6 +204,7 @@ fn collection(kind: CredentialKind) -> &'static str {
 fn ending(kind: CredentialKind) -> (&'static str, Value, &'static str) {
     match kind {
         CredentialKind::Account => ("DELETE", Value::Null, "delete a service account"),
+        CredentialKind::Namespace => ("DELETE", Value::Null, "delete a namespace"),
         CredentialKind::BoundToken => ("DELETE", Value::Null, "end a bound token"),
         CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => ("DELETE", Value::Null, "delete a binding"),
         CredentialKind::Invitation => {

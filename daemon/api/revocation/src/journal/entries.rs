@@ -36,10 +36,12 @@ const NAMESPACED: [&str; 4] = [ROLE_BINDINGS, ROLES, SERVICE_ACCOUNTS, SECRETS];
 pub(super) fn entries(state: &State, events: &[Arc<Event>], at_ms: u64) -> Vec<Operation> {
     let (changed, aggregations, reaggregated) = Default::default();
     let mut update = Update { state, at_ms, changed, aggregations, reaggregated };
-    for event in events.iter().filter(|event| is_deliberate(state, event)).flat_map(|event| expanded(state, event)) {
-        if may_matter(state, &event) {
-            update.examine(&event);
-        }
+    let deliberate = || events.iter().filter(|event| is_deliberate(state, event));
+    for event in deliberate().filter(|event| event.key.resource() != NAMESPACES) {
+        update.examine(event);
+    }
+    for start in ending_namespaces(state, deliberate()) {
+        deletions(state, start).for_each(|deletion| update.examine(&deletion));
     }
     update.renew_aggregations();
     update.changed.iter().map(|(entry_key, entry)| record::put(entry_key, entry)).collect()
@@ -58,7 +60,7 @@ struct Update<'a> {
 
 impl Update<'_> {
     fn examine(&mut self, event: &Event) {
-        let Some(entry_key) = entry_key(&event.key) else { return };
+        let Some(entry_key) = may_matter(self.state, event).then(|| entry_key(&event.key)).flatten() else { return };
         let last = self.changed.get(&entry_key).cloned().or_else(|| stored_entry(self.state, &entry_key));
         if last.as_ref().is_some_and(|last| last.revision >= event.revision) {
             return;
@@ -115,38 +117,33 @@ fn set_aggregations(role: &mut Value, rules: Option<&Value>) -> bool {
     true
 }
 
-/// The event itself, or for the start of a namespace's deletion the deletions of its objects. Their own events may come
-/// only after the deletion of the workspace has begun.
-fn expanded(state: &State, event: &Arc<Event>) -> Vec<Arc<Event>> {
-    if event.key.resource() != NAMESPACES {
-        return vec![Arc::clone(event)];
-    }
-    let begins = event.object.deleting() && event.previous.as_ref().is_some_and(|previous| !previous.deleting());
-    // In a live workspace, a namespace that has gone has had all its events.
-    let is_pending =
-        || !is_live(state, &event.key.cluster()) || state.get(&event.key).is_some_and(|now| now.deleting());
-    if !begins || !is_pending() {
-        return Vec::new();
+/// The events that have begun the deletions of namespaces. A namespace that has gone from a live workspace has had all
+/// its events, and is left out.
+fn ending_namespaces<'a>(state: &State, events: impl Iterator<Item = &'a Arc<Event>>) -> Vec<&'a Event> {
+    let mut starts = BTreeMap::new();
+    for event in events.filter(|event| event.key.resource() == NAMESPACES) {
+        if event.kind == EventKind::Deleted {
+            starts.remove(&event.key);
+        } else if event.object.deleting() && event.previous.as_ref().is_some_and(|previous| !previous.deleting()) {
+            starts.insert(&event.key, &**event);
+        }
     }
 
-    let in_namespace = |resource| Scope {
-        namespace: Some(event.key.name().to_owned()),
-        ..scope(resource, Some(&event.key.cluster()))
+    starts.retain(|key, _| !is_live(state, &key.cluster()) || state.get(key).is_some_and(|now| now.deleting()));
+    starts.into_values().collect()
+}
+
+/// The deletions that follow from that of a namespace. Their own events may come only after the deletion of the workspace
+/// has begun.
+fn deletions(state: &State, start: &Event) -> impl Iterator<Item = Event> {
+    let in_namespace = |resource| {
+        let namespace = Some(start.key.name().to_owned());
+        objects_at(state, &Scope { namespace, ..scope(resource, Some(&start.key.cluster())) }, start)
     };
-    let deletion = |(key, object): (Key, Arc<Object>)| {
-        Arc::new(Event {
-            kind: EventKind::Deleted,
-            key,
-            previous: Some(Arc::clone(&object)),
-            object,
-            ..Event::clone(event)
-        })
-    };
-    NAMESPACED
-        .into_iter()
-        .flat_map(|resource| objects_at(state, &in_namespace(resource), event))
-        .map(deletion)
-        .collect()
+    NAMESPACED.into_iter().flat_map(in_namespace).map(|(key, object)| {
+        let previous = Some(Arc::clone(&object));
+        Event { kind: EventKind::Deleted, key, object, previous, ..start.clone() }
+    })
 }
 
 /// Whether an event is no part of the deletion or the move of its workspace. Those revoke nothing.
