@@ -137,12 +137,14 @@ pub(super) fn newer_rows(
 ) -> (Vec<Finding>, Vec<Operation>) {
     let (mut findings, mut operations) = (Vec::new(), Vec::new());
     let can_yield = state.format() >= WITH_YIELDING;
-    for yielding in state.yieldings(copy, is_newer) {
+    let departures = if is_newer { state.forgotten_departures(witness, copy) } else { Vec::new() };
+    for yielding in state.yieldings(copy, is_newer).into_iter().chain(departures) {
         findings.extend(match (&yielding, can_yield) {
             (Yielding::ClaimLast(id), _) => {
                 let text = "the workspace was deleted, and is back with its objects and grants";
                 Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
+            (Yielding::Forget(_), _) => None,
             (Yielding::Follow(id, _), _) if has_same_place(state, copy, id) => None,
             (Yielding::Follow(id, _), true) => {
                 let before = state.tree().path(id).unwrap_or_else(|| id.to_string());

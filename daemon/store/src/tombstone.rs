@@ -93,16 +93,19 @@ impl State {
             return Err(malformed("the group's format forgets no tombstones"));
         }
         for id in ids {
-            if !self.may_forget(id) {
-                continue;
-            }
-            self.own.forget(id);
-            if self.ignored.remove(&(self.group.clone(), id.clone())).is_none() {
-                let changed = self.tree.remove(&self.group, id);
-                self.project(changed);
+            if self.may_forget(id) {
+                self.forget_own_row(id);
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn forget_own_row(&mut self, id: &ClusterId) {
+        self.own.forget(id);
+        if self.ignored.remove(&(self.group.clone(), id.clone())).is_none() {
+            let changed = self.tree.remove(&self.group, id);
+            self.project(changed);
+        }
     }
 
     /// Whether the workspace is deleted, and this group has a row of it that nothing refers to.

@@ -4,12 +4,13 @@
 //! | --- | --- |
 //! | was renamed or moved later | takes the copy's placements, so every path stays as the other regions know it |
 //! | was deleted | is back, and claims its name after all other claims |
+//! | is forgotten, after a move away and a deletion there | is forgotten again |
 //!
 //! Lamport timestamps order the placements. A new lineage continues them at its first revision, which is above every
 //! timestamp of the lost one. So no copy undoes a rename that the new lineage has made.
 
 use bytes::Bytes;
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::mutant::Mutant;
 use hanse_tree::documents::Documents;
 use hanse_tree::packed::Packed;
@@ -23,13 +24,15 @@ use crate::state::State;
 use crate::txn::Refusal;
 use crate::workspace::is_deleting;
 
-/// A change of one workspace's place. It has no effect on a workspace that is not at home here.
+/// A change of one workspace's place. Only `Forget` has an effect on a workspace that is not at home here.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Yielding {
     /// The workspace takes the placements of this encoded row, if they are newer than its own.
     Follow(ClusterId, Bytes),
     /// The workspace was deleted. It claims its name last.
     ClaimLast(ClusterId),
+    /// The workspace has left this group, and was deleted. The row that tells of its departure goes.
+    Forget(ClusterId),
 }
 
 impl State {
@@ -58,6 +61,21 @@ impl State {
         self.clusters().filter(|(_, cluster)| !cluster.deleting).filter_map(|(id, _)| yielding(id)).collect()
     }
 
+    /// The departures to `heir` that its copy of this group's rows no longer has. That copy must be newer than this state.
+    /// No tombstone is left of these workspaces, so their rows would count again, and would hold their names.
+    #[must_use]
+    pub fn forgotten_departures(&self, heir: &GroupId, copy: &Documents) -> Vec<Yielding> {
+        let is_forgotten = |row: &Row| row.heir() == Some(heir) && copy.get(&row.id).is_none() && self.has_left(row);
+        self.own.rows().filter(|row| is_forgotten(row)).map(|row| Yielding::Forget(row.id.clone())).collect()
+    }
+
+    /// Whether a row of this group tells of a finished move of a workspace that it had before this lineage.
+    fn has_left(&self, row: &Row) -> bool {
+        let has_arrived_since = row.custody.as_ref().is_some_and(|custody| custody.arrived.0 >= self.first_lamport());
+        let is_old = last_lamport(row).is_some_and(|placed| placed < self.first_lamport()) && !has_arrived_since;
+        is_old && row.heir().is_some() && self.transit(&row.id).is_none()
+    }
+
     /// The Lamport timestamp of this group's next placement.
     pub(crate) fn next_lamport(&self) -> u64 {
         self.tree.next_lamport().max(self.first_lamport())
@@ -78,23 +96,33 @@ impl Steps<'_> {
         if self.state.format < format::WITH_YIELDING {
             return Err(malformed("the group's format does not yield to newer names"));
         }
-        let (Yielding::Follow(id, _) | Yielding::ClaimLast(id)) = &yielding;
+        match yielding {
+            Yielding::Follow(id, newer) => self.place_again(&id, Some(&newer)),
+            Yielding::ClaimLast(id) => self.place_again(&id, None),
+            Yielding::Forget(id) => {
+                if self.state.own.get(&id).is_some_and(|row| self.state.has_left(&row)) {
+                    self.state.forget_own_row(&id);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Gives a workspace at home here the placements of a newer encoded row, or else a last claim of its name.
+    fn place_again(&mut self, id: &ClusterId, newer: Option<&[u8]>) -> Result<(), Refusal> {
         let Some(node) = self.state.cluster(id).and(self.state.tree.get(id)) else { return Ok(()) };
         let mut row = Row::clone(&node.row);
         let Some(last) = row.placements.last() else { return Ok(()) };
 
-        match &yielding {
-            Yielding::Follow(_, newer) => {
-                let newer = Row::decode(newer).map_err(|error| Refusal::Malformed { why: error.to_string() })?;
-                if last_lamport(&newer) <= Some(last.lamport) {
-                    return Ok(());
-                }
-                row.placements = newer.placements;
+        if let Some(newer) = newer {
+            let newer = Row::decode(newer).map_err(|error| Refusal::Malformed { why: error.to_string() })?;
+            if last_lamport(&newer) <= Some(last.lamport) {
+                return Ok(());
             }
-            Yielding::ClaimLast(_) => {
-                let claim = self.last_claim(last);
-                row.place(claim);
-            }
+            row.placements = newer.placements;
+        } else {
+            let claim = self.last_claim(last);
+            row.place(claim);
         }
 
         // A row at its size limit has no room for further placements.

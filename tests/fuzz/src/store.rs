@@ -159,6 +159,7 @@ fn yielding() -> Vec<Txn> {
         Operation::RaiseFormat { to: 8, roster: 2 },
         Operation::Yield(Yielding::ClaimLast(id("w1"))),
         Operation::Yield(Yielding::Follow(id("w1"), Bytes::from_static(b"junk"))),
+        Operation::Yield(Yielding::Forget(id("w1"))),
         Operation::ForgetTombstones(vec![id("w2")]),
     ];
     let txn = |operation| Txn { time_ms: 1_000_000, preconditions: Vec::new(), operations: vec![operation] };
