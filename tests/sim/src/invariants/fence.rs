@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hanse_base::id::DaemonId;
-use hanse_store::txn::{Operation, Outcome, Txn};
+use hanse_store::txn::{Operation, Outcome, Precondition, Txn};
 use hanse_tree::batch::Cursor;
 
 use super::{Broken, broken};
@@ -71,7 +71,8 @@ impl Takeover {
     /// Checks an entry that a replica has applied after the notice.
     ///
     /// # Errors
-    /// It has merged changes of the old lineage's documents.
+    /// It has merged changes of the old lineage's documents. A region that is behind may take those that a third one
+    /// has merged before the notice.
     pub fn merges(&self, daemon: DaemonId, commands: &[Bytes], outcomes: &[Bytes]) -> Result<(), Broken> {
         let group = group_of(self.region);
         let is_old = |operation: &Operation| {
@@ -79,8 +80,13 @@ impl Takeover {
             let old = self.documents.get(document.ordinal);
             document.group == group && old.is_some_and(|(generation, _)| document.generation <= generation)
         };
+        // The precondition of a merge names the notice of the sender's region.
+        let is_relayed = |txn: &Txn| match &txn.preconditions[..] {
+            [Precondition::Absent(notice) | Precondition::At(notice, _)] => notice.name() != group.as_str(),
+            _ => false,
+        };
         for (command, outcome) in commands.iter().zip(outcomes) {
-            if Txn::decode(command).is_ok_and(|txn| txn.operations.iter().any(is_old))
+            if Txn::decode(command).is_ok_and(|txn| txn.operations.iter().any(is_old) && !is_relayed(&txn))
                 && matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }))
             {
                 return broken("fence", format!("daemon {daemon} has the notice, and merges from the old lineage"));
