@@ -66,7 +66,7 @@ impl State {
     #[must_use]
     pub fn forgotten_departures(&self, heir: &GroupId, copy: &Documents) -> Vec<Yielding> {
         let is_forgotten = |row: &Row| row.heir() == Some(heir) && copy.get(&row.id).is_none() && self.has_left(row);
-        self.own.rows().filter(|row| is_forgotten(row)).map(|row| Yielding::Forget(row.id.clone())).collect()
+        self.own.rows().filter(|row| is_forgotten(row)).map(|row| Yielding::Forget(row.id)).collect()
     }
 
     /// Whether a row of this group tells of a finished move of a workspace that it had before this lineage.
