@@ -124,6 +124,8 @@ func manager(ctx context.Context, stage *stage) string {
 
 	must(client.DeleteAllOf(ctx, &Widget{}, ctrlclient.InNamespace("default")), "delete all")
 	gone(ctx, client, works)
+	// The manager gives up releasing its lease if that conflicts with a renewal that is still on its way.
+	awaitRenewal(ctx, client, lease)
 	second.stop()
 	must(<-second.over, "the second manager")
 	var held coordinationv1.Lease
@@ -258,5 +260,19 @@ func (w *works) done(err error) {
 	w.reconciles++
 	if err != nil {
 		w.failures++
+	}
+}
+
+// awaitRenewal returns just after the holder of a lease has renewed it.
+func awaitRenewal(ctx context.Context, client ctrlclient.Client, name string) {
+	version := func() string {
+		var lease coordinationv1.Lease
+		must(client.Get(ctx, ctrlclient.ObjectKey{Namespace: "default", Name: name}, &lease), "the lease")
+		return lease.ResourceVersion
+	}
+	before, end := version(), time.Now().Add(time.Minute)
+	for version() == before {
+		check(time.Now().Before(end), "the lease is not renewed")
+		pause(ctx, 50*time.Millisecond)
 	}
 }
