@@ -51,10 +51,10 @@ class Player:
     def take(self, step):
         """Takes a step. What comes back gives its answer when it is called, so that a `later` one may take its time."""
         if step.get("later"):
-            answers = []
-            thread = threading.Thread(target=lambda: answers.append(self.send(step)))
+            answers, begun = [], threading.Event()
+            thread = threading.Thread(target=lambda: answers.append(self.send(step, begun)))
             thread.start()
-            time.sleep(0.2)  # for the server to begin
+            begun.wait(WAIT_S if "watch" in title(step) else 0.2)
             return lambda: thread.join() or answers[0]
         for _ in range(step.get("times", 1) - 1):
             self.send(step)
@@ -63,7 +63,7 @@ class Player:
             answer = self.send(step)
             there = dict(line.split(": ", 1) for line in lines(answer))
             missing = {path: value for path, value in step.get("until", {}).items()
-                       if there.get(path) != json.dumps(value) and (value != "*" or path not in there)}
+                       if there.get(path, "null") != json.dumps(value) and (value != "*" or path not in there)}
             if not missing or time.time() > end or "no answer" in str(answer["status"]):
                 break
             time.sleep(0.1)
@@ -73,7 +73,7 @@ class Player:
         time.sleep(step.get("pause", 0))
         return lambda: answer
 
-    def send(self, step):
+    def send(self, step, begun=None):
         self.values["turn"] += 1
         method, path = title(step).split(" ", 1)
         body, kind = step[title(step)], step.get("type", PATCHES.get(method, "application/json"))
@@ -81,7 +81,7 @@ class Player:
             body = self.fill(body if isinstance(body, str) else json.dumps(body)).encode()
         headers = json.loads(self.fill(json.dumps({**({"Content-Type": kind} if body is not None else {}), **step.get("headers", {})})))
         method, path = "PATCH" if method in PATCHES else method, self.fill(self.place(path))
-        answer = self.server.ask(method, path, body, headers, self.stranger if step.get("stranger") else None)
+        answer = self.server.ask(method, path, body, headers, self.stranger if step.get("stranger") else None, begun)
         if "/customresourcedefinitions" in path and method != "GET" and "dryRun" not in path:
             self.settle(answer)
         return answer
