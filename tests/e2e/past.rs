@@ -267,13 +267,41 @@ async fn the_revocations_of_a_removed_region_hold_in_the_backups_of_its_workspac
 
 #[tokio::test]
 #[ignore = "needs kubectl"]
+async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() -> Result<()> {
+    let mut federation = Federation::up("eu,us,ap", 1)?;
+    // A tombstone lasts for a minute.
+    let shell = shell(&federation)?.with_timeout_s(600);
+    shell.run(&works(
+        "set -e; hanse ws create shop --region us; hanse ws move root:shop --region ap --unpin
+         hanse backup region -q --region us --to us.backup; at ap-1 root delete ws shop; hanse ws create shop --region eu
+         at eu-1 root:shop create configmap living",
+        &[],
+    ))?;
+    shell.run(&works(
+        r#"until hanse status -o json >status && grep -q '"deleted_workspaces"' status && ! grep -q '"deleted_workspaces": [1-9]' status; do sleep 1; done"#,
+        &[],
+    ))?;
+    federation.kill("ap-1")?;
+    let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);
+    lose(&mut federation, &shell, "us-1", &restore).await?;
+
+    shell.run(&works(
+        "set -e; for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; [ $(at $daemon root get ws -o name | wc -l) = 1 ]; done",
+        &["living"],
+    ))?;
+    end(federation)
+}
+
+#[tokio::test]
+#[ignore = "needs kubectl"]
 async fn a_restored_workspace_is_no_finding_when_its_region_is_restored() -> Result<()> {
     let mut federation = Federation::up("eu,us", 1)?;
     let shell = shell(&federation)?;
     shell.run(&works(
         "set -e; hanse ws create shop --region us; hanse backup workspace root:shop -q --to shop.backup
          hanse backup region -q --region us --to us.backup; at us-1 root delete ws shop
-         hanse restore workspace --from shop.backup --to root:shop --region us; await at eu-1 root get ws shop",
+         hanse restore workspace --from shop.backup --to root:shop --region us; await at eu-1 root get ws shop
+         at us-1 root:shop create sa marker; at us-1 root:shop delete sa marker; await has eu 'version.:.deleted'",
         &[],
     ))?;
     let restore = works("hansed restore --from us.backup --config $data/us-1/hansed.toml", &[]);

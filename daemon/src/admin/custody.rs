@@ -135,6 +135,11 @@ pub(crate) fn kept_parcels(state: &State) -> Vec<String> {
     kept.take(NAMED_MAX).map(|(id, _)| id.to_string()).collect()
 }
 
+/// Whether a workspace has arrived since a parcel of this epoch was packed. It may be deleted and forgotten by now.
+fn is_outdated(state: &State, id: &ClusterId, epoch: Epoch) -> bool {
+    state.tree().get(id).is_none_or(|node| node.row.epoch > epoch)
+}
+
 /// Deletes a kept parcel. The leader discards what one transaction leaves.
 ///
 /// # Errors
@@ -142,7 +147,7 @@ pub(crate) fn kept_parcels(state: &State) -> Vec<String> {
 pub(crate) async fn drop_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Result<Value, String> {
     let view = home.read_linearizable().await.map_err(|error| format!("{error}: try again"))?;
     let (id, Transit { epoch, peer, .. }) = kept_parcel(&view, id)?;
-    if view.epoch(&id) <= epoch {
+    if !is_outdated(&view, &id, epoch) {
         return Err(format!(
             "{id} has not arrived in region {peer}, so nobody serves it: type `hanse backup parcel {id} --region {} --send`",
             view.group()
@@ -160,7 +165,7 @@ pub(crate) async fn drop_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Resul
 pub(crate) async fn send_parcel(home: &dyn Home, id: &str, now_ms: u64) -> Result<Value, String> {
     let view = home.read_linearizable().await.map_err(|error| format!("{error}: try again"))?;
     let (id, Transit { epoch, peer, .. }) = kept_parcel(&view, id)?;
-    if view.epoch(&id) > epoch {
+    if is_outdated(&view, &id, epoch) {
         return Err(format!("{id} has arrived, so this parcel is outdated: save it with --to, or give --drop"));
     }
     let told = json!({"sent": id.as_str(), "to": peer.as_str()});

@@ -33,6 +33,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::group_of;
 use crate::peers::forwarding::Forwarding;
 use crate::peers::tree_exchange::pull_copy;
+use crate::peers::tree_relay::awaits_relay;
 
 /// The longest time that a new lineage holds its requests, and what each of its workspaces adds to that.
 const HOLD_MAX: Duration = Duration::from_secs(15);
@@ -90,7 +91,7 @@ impl LineageCheck {
     pub(crate) fn must_hold(&self) -> bool {
         let (state, fence) = (self.home.read_local(), self.forwarding.fence());
         match state.region() {
-            Some(_) => self.uncompared(&state).next().is_some(),
+            Some(_) => !self.uncompared(&state).is_empty(),
             None => fence.lineage() != group_of(&fence.config.region),
         }
     }
@@ -110,12 +111,11 @@ impl LineageCheck {
         self.api.hold(false);
     }
 
-    /// The daemons of the regions that have not been compared.
-    fn uncompared(&self, state: &State) -> impl Iterator<Item = DaemonId> + use<> {
+    /// The daemons of the regions that have not been compared, each with its group.
+    fn uncompared(&self, state: &State) -> Vec<(DaemonId, GroupId)> {
         let directory = self.forwarding.directories().now();
-        let others = directory.members.iter().filter(|member| group_of(&member.region) != *state.group());
-        let uncompared = others.filter(|member| state.must_learn_from(&group_of(&member.region)));
-        Vec::from_iter(uncompared.map(|member| member.daemon)).into_iter()
+        let all = directory.members.iter().map(|member| (member.daemon, group_of(&member.region)));
+        all.filter(|(_, group)| group != state.group() && state.must_learn_from(group)).collect()
     }
 
     fn is_compared(&self) -> bool {
@@ -124,7 +124,15 @@ impl LineageCheck {
             let link = links.iter().find(|link| link.peer.daemon == daemon);
             link.is_some_and(|link| matches!(link.state, LinkState::Down { not_a_member: false, .. }))
         };
-        state.region().is_some() && self.uncompared(&state).all(is_unreachable)
+        // The old rows of a region that is away may hold names that living workspaces have taken since.
+        let has_witness = self.forwarding.directories().now().regions().iter().any(|region| {
+            let group = group_of(region);
+            group != *state.group() && !state.must_learn_from(&group) && self.forwarding.reaches(region)
+        });
+        let is_away = |(daemon, group): &(DaemonId, GroupId)| {
+            is_unreachable(*daemon) && !(has_witness && awaits_relay(&state, group))
+        };
+        state.region().is_some() && self.uncompared(&state).iter().all(is_away)
     }
 }
 
@@ -137,8 +145,7 @@ pub(super) fn newer_rows(
 ) -> (Vec<Finding>, Vec<Operation>) {
     let (mut findings, mut operations) = (Vec::new(), Vec::new());
     let can_yield = state.format() >= WITH_YIELDING;
-    let departures = if is_newer { state.forgotten_departures(witness, copy) } else { Vec::new() };
-    for yielding in state.yieldings(copy, is_newer).into_iter().chain(departures) {
+    for yielding in state.yieldings(copy, is_newer) {
         findings.extend(match (&yielding, can_yield) {
             (Yielding::ClaimLast(id), _) => {
                 let text = "the workspace was deleted, and is back with its objects and grants";

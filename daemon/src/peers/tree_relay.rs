@@ -108,6 +108,12 @@ fn takes_relay(state: &State, owner: &GroupId) -> bool {
     (is_introduced && state.get(&record_key(owner)).is_none()) || state.must_learn_from(owner)
 }
 
+/// Whether a new lineage has rows of a group from its older state, and has not taken another region's copy of them yet.
+pub(super) fn awaits_relay(state: &State, owner: &GroupId) -> bool {
+    let relayed = state.get(&record_key(owner)).map(|record| record.revision());
+    !state.marks(owner).is_empty() && state.restored().is_some_and(|restored| relayed <= Some(restored.begun))
+}
+
 /// The key of the record that names the region whose whole copy of a group's documents was merged.
 fn record_key(owner: &GroupId) -> Key {
     record::key("relayed", owner.as_str())

@@ -224,7 +224,7 @@ impl Steps<'_> {
         })
     }
 
-    fn set_transit(&mut self, id: &ClusterId, transit: Option<Transit>) -> Result<(), Refusal> {
+    pub(crate) fn set_transit(&mut self, id: &ClusterId, transit: Option<Transit>) -> Result<(), Refusal> {
         let key = Transit::key(id);
         match transit.map(|transit| record::put(&key, &transit)) {
             Some(Operation::Put(key, draft)) => self.state.put_object(key, draft)?,

@@ -4,13 +4,14 @@
 //! | --- | --- |
 //! | was renamed or moved later | takes the copy's placements, so every path stays as the other regions know it |
 //! | was deleted | is back, and claims its name after all other claims |
+//! | is forgotten, and the workspace was between two regions | is back in the same way when its parcel opens |
 //! | is forgotten, after a move away and a deletion there | is forgotten again |
 //!
 //! Lamport timestamps order the placements. A new lineage continues them at its first revision, which is above every
 //! timestamp of the lost one. So no copy undoes a rename that the new lineage has made.
 
 use bytes::Bytes;
-use hanse_base::id::{ClusterId, GroupId};
+use hanse_base::id::ClusterId;
 use hanse_base::mutant::Mutant;
 use hanse_tree::documents::Documents;
 use hanse_tree::packed::Packed;
@@ -21,15 +22,16 @@ use crate::apply::{Steps, malformed};
 use crate::format;
 use crate::restored::STEPS_PER_SECOND;
 use crate::state::State;
+use crate::transit::{Phase, Transit};
 use crate::txn::Refusal;
 use crate::workspace::is_deleting;
 
-/// A change of one workspace's place. Only `Forget` has an effect on a workspace that is not at home here.
+/// A change of one workspace's place. It has no effect on a workspace that another group may serve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Yielding {
     /// The workspace takes the placements of this encoded row, if they are newer than its own.
     Follow(ClusterId, Bytes),
-    /// The workspace was deleted. It claims its name last.
+    /// The workspace was deleted. It claims its name last, also from a parcel.
     ClaimLast(ClusterId),
     /// The workspace has left this group, and was deleted. The row that tells of its departure goes.
     Forget(ClusterId),
@@ -47,7 +49,7 @@ impl State {
             let own = &self.tree.get(id)?.row;
             let placed = last_lamport(own)?;
             let Some(row) = copy.get(id) else {
-                return (is_newer && placed < self.first_lamport()).then(|| Yielding::ClaimLast(id.clone()));
+                return (is_newer && self.is_old(own)).then(|| Yielding::ClaimLast(id.clone()));
             };
 
             let seen = last_lamport(&row).filter(|_| row.epoch >= own.epoch && row.heir().is_none())?;
@@ -58,22 +60,42 @@ impl State {
             let places = Row { content: Packed::default(), custody: None, ..row };
             (seen > placed).then(|| places.encode().ok()).flatten().map(|row| Yielding::Follow(id.clone(), row.into()))
         };
-        self.clusters().filter(|(_, cluster)| !cluster.deleting).filter_map(|(id, _)| yielding(id)).collect()
+        let at_home = self.clusters().filter(|(_, cluster)| !cluster.deleting).filter_map(|(id, _)| yielding(id));
+        at_home.chain(is_newer.then(|| self.forgotten_moves(copy)).into_iter().flatten()).collect()
     }
 
-    /// The departures to `heir` that its copy of this group's rows no longer has. That copy must be newer than this state.
-    /// No tombstone is left of these workspaces, so their rows would count again, and would hold their names.
-    #[must_use]
-    pub fn forgotten_departures(&self, heir: &GroupId, copy: &Documents) -> Vec<Yielding> {
-        let is_forgotten = |row: &Row| row.heir() == Some(heir) && copy.get(&row.id).is_none() && self.has_left(row);
-        self.own.rows().filter(|row| is_forgotten(row)).map(|row| Yielding::Forget(row.id)).collect()
+    /// What follows for the moved and moving workspaces that a newer copy lacks. No tombstone is left of them, so their old
+    /// rows would count again in every region, and would take their names back.
+    fn forgotten_moves(&self, copy: &Documents) -> Vec<Yielding> {
+        let departed = self.own.rows().filter(|row| self.has_left(row)).map(|row| row.id);
+        let packed = self.transits().into_iter().map(|(id, _)| id);
+        let packed = packed.filter(|id| self.unopened_row(id).is_some_and(|row| self.is_old(&row)));
+
+        let is_forgotten = |id: &ClusterId| copy.get(id).is_none();
+        let forgotten = departed.filter(is_forgotten).map(Yielding::Forget);
+        forgotten.chain(packed.filter(is_forgotten).map(Yielding::ClaimLast)).collect()
     }
 
-    /// Whether a row of this group tells of a finished move of a workspace that it had before this lineage.
+    /// Whether a row of this group tells of a move before this lineage, and no parcel here is still to be opened for it.
     fn has_left(&self, row: &Row) -> bool {
         let has_arrived_since = row.custody.as_ref().is_some_and(|custody| custody.arrived.0 >= self.first_lamport());
-        let is_old = last_lamport(row).is_some_and(|placed| placed < self.first_lamport()) && !has_arrived_since;
-        is_old && row.heir().is_some() && self.transit(&row.id).is_none()
+        let is_over = !self.counts(&self.group, &row.id) || self.unopened_row(&row.id).is_none();
+        row.heir().is_some() && self.is_old(row) && !has_arrived_since && is_over
+    }
+
+    /// The row in a whole parcel, unless this group has seen that the target has opened it.
+    fn unopened_row(&self, id: &ClusterId) -> Option<Row> {
+        let is_unopened = match self.transit(id)?.phase {
+            Phase::Left | Phase::Kept => self.tree.get(id).is_some_and(|node| node.owner == self.group),
+            Phase::Received => true,
+            _ => false,
+        };
+        self.parcel_row(id).filter(|_| is_unopened)
+    }
+
+    /// Whether a row was last placed before this lineage.
+    fn is_old(&self, row: &Row) -> bool {
+        last_lamport(row).is_some_and(|placed| placed < self.first_lamport())
     }
 
     /// The Lamport timestamp of this group's next placement.
@@ -97,40 +119,47 @@ impl Steps<'_> {
             return Err(malformed("the group's format does not yield to newer names"));
         }
         match yielding {
-            Yielding::Follow(id, newer) => self.place_again(&id, Some(&newer)),
-            Yielding::ClaimLast(id) => self.place_again(&id, None),
-            Yielding::Forget(id) => {
-                if self.state.own.get(&id).is_some_and(|row| self.state.has_left(&row)) {
-                    self.state.forget_own_row(&id);
-                }
-                Ok(())
-            }
+            Yielding::Follow(id, newer) => self.follow(&id, &newer),
+            Yielding::ClaimLast(id) => self.claim_last(&id),
+            Yielding::Forget(id) => self.forget_departure(&id),
         }
     }
 
-    /// Gives a workspace at home here the placements of a newer encoded row, or else a last claim of its name.
-    fn place_again(&mut self, id: &ClusterId, newer: Option<&[u8]>) -> Result<(), Refusal> {
-        let Some(node) = self.state.cluster(id).and(self.state.tree.get(id)) else { return Ok(()) };
-        let mut row = Row::clone(&node.row);
-        let Some(last) = row.placements.last() else { return Ok(()) };
+    /// Gives a workspace at home here the placements of a newer encoded row.
+    fn follow(&mut self, id: &ClusterId, newer: &[u8]) -> Result<(), Refusal> {
+        let Some(row) = self.placed_row_at_home(id) else { return Ok(()) };
+        let newer = Row::decode(newer).map_err(|error| Refusal::Malformed { why: error.to_string() })?;
+        let is_later = last_lamport(&newer) > last_lamport(&row);
+        let row = next_version(Row { placements: newer.placements, ..row }).filter(|_| is_later);
+        row.map_or(Ok(()), |row| self.write(row))
+    }
 
-        if let Some(newer) = newer {
-            let newer = Row::decode(newer).map_err(|error| Refusal::Malformed { why: error.to_string() })?;
-            if last_lamport(&newer) <= Some(last.lamport) {
-                return Ok(());
-            }
-            row.placements = newer.placements;
-        } else {
-            let claim = self.last_claim(last);
-            row.place(claim);
-        }
+    fn claim_last(&mut self, id: &ClusterId) -> Result<(), Refusal> {
+        let Some(mut row) = self.placed_row_at_home(id).or_else(|| self.state.unopened_row(id)) else { return Ok(()) };
+        let Some(claim) = row.placements.last().map(|last| self.last_claim(last)) else { return Ok(()) };
+        row.place(claim);
+        let Some(row) = next_version(row) else { return Ok(()) };
 
-        // A row at its size limit has no room for further placements.
-        if row.encode().is_err() {
-            row.placements.drain(..row.placements.len() - 1);
+        if self.state.cluster(id).is_none() {
+            self.relabel(&row)?;
         }
-        row.version = row.version.saturating_add(1);
-        if row.encode().is_err() { Ok(()) } else { self.write(row) }
+        // The target of a move writes its row when it opens the parcel.
+        if row.heir() == Some(&self.state.group) { Ok(()) } else { self.write(row) }
+    }
+
+    /// A parcel that is still here goes to the operator: nobody can tell any more that its target has had all objects.
+    fn forget_departure(&mut self, id: &ClusterId) -> Result<(), Refusal> {
+        if !self.state.own.get(id).is_some_and(|row| self.state.has_left(&row)) {
+            return Ok(());
+        }
+        self.state.forget_own_row(id);
+        let left = self.state.transit(id).filter(|transit| transit.phase == Phase::Left);
+        left.map_or(Ok(()), |left| self.set_transit(id, Some(Transit { phase: Phase::Kept, ..left })))
+    }
+
+    fn placed_row_at_home(&self, id: &ClusterId) -> Option<Row> {
+        let node = self.state.cluster(id).and(self.state.tree.get(id))?;
+        Some(Row::clone(&node.row)).filter(|row| !row.placements.is_empty())
     }
 
     /// The placements of a row that only a copy has. They stay as the other regions know them, unless a workspace has
@@ -163,4 +192,13 @@ impl Steps<'_> {
 
 fn last_lamport(row: &Row) -> Option<u64> {
     row.placements.last().map(|placement| placement.lamport)
+}
+
+/// The next version of a row with new placements, if it can be stored. A row at its size limit keeps only the last one.
+fn next_version(mut row: Row) -> Option<Row> {
+    row.version = row.version.saturating_add(1);
+    if row.encode().is_err() {
+        row.placements.drain(..row.placements.len().saturating_sub(1));
+    }
+    row.encode().is_ok().then_some(row)
 }

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
 use hanse_tree::packed::Packed;
-use hanse_tree::row::{Custody, FORMER_MAX, Row};
+use hanse_tree::row::{Custody, FORMER_MAX, Row, RowError};
 use serde::{Deserialize, Serialize};
 
 use crate::apply::{Steps, malformed};
@@ -67,10 +67,7 @@ impl Steps<'_> {
     /// Makes a parcel of a logical cluster at home here, and writes its row, which names an heir.
     pub(super) fn pack(&mut self, row: Row) -> Result<(), Refusal> {
         let id = row.id.clone();
-        // The target's row has one more former home, and must fit, too.
-        let at_target = arrived(&row, Epoch(u64::MAX), Some(&self.state.group), u64::MAX);
-        let encoded = at_target.encode().and_then(|_| row.encode());
-        let encoded = encoded.map_err(|error| Refusal::Forbidden { why: error.to_string() })?;
+        at_target(&row, &self.state.group).map_err(|error| too_large(&error))?;
         self.state.clusters.remove(&id);
         self.state.ending_clusters.remove(&id);
         self.state.doomed.remove(&id);
@@ -79,20 +76,33 @@ impl Steps<'_> {
         }
         let reserved = self.state.reservations.below(&id);
         let reservations = reserved.map(|(name, held)| (name.to_owned(), held.id.clone(), held.made_ms)).collect();
-        let label = Label { row: STANDARD.encode(encoded), reservations };
-        if let Operation::Put(key, draft) = record::put(&label_key(&id), &label) {
-            self.state.put_object(key, draft)?;
-        }
+        self.put_label(&row, reservations)?;
         self.write(row)?;
         let changed = self.state.follow_heirs(&[id]);
         self.state.project(changed);
         Ok(())
     }
 
+    /// Replaces the row in a whole parcel. One that would be too large at the target stays as it is.
+    pub(crate) fn relabel(&mut self, row: &Row) -> Result<(), Refusal> {
+        let (_, Label { reservations, .. }) = self.label(&row.id)?;
+        let source = self.state.transit(&row.id).filter(|_| row.heir() == Some(&self.state.group));
+        let source = source.map_or_else(|| self.state.group.clone(), |transit| transit.peer);
+        if at_target(row, &source).is_ok() { self.put_label(row, reservations) } else { Ok(()) }
+    }
+
+    fn put_label(&mut self, row: &Row, reservations: Vec<(String, ClusterId, u64)>) -> Result<(), Refusal> {
+        let encoded = row.encode().map_err(|error| too_large(&error))?;
+        match record::put(&label_key(&row.id), &Label { row: STANDARD.encode(encoded), reservations }) {
+            Operation::Put(key, draft) => self.state.put_object(key, draft),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that the objects are a parcel for this group from this epoch, so that [`Steps::open`] cannot fail.
     pub(super) fn expect_parcel(&self, id: &ClusterId, epoch: Epoch, from: &GroupId) -> Result<Phase, Refusal> {
         let (row, _) = self.label(id)?;
-        let fits = arrived(&row, Epoch(u64::MAX), Some(from), u64::MAX).encode().is_ok();
+        let fits = at_target(&row, from).is_ok();
         let is_whole = row.epoch == epoch && row.heir() == Some(&self.state.group) && fits;
         if is_whole {
             Ok(Phase::Received)
@@ -155,6 +165,15 @@ impl Steps<'_> {
         }
         Ok(())
     }
+}
+
+/// The largest encoding of the row that a parcel's target writes. It has one more former home, and must fit, too.
+fn at_target(row: &Row, source: &GroupId) -> Result<Vec<u8>, RowError> {
+    arrived(row, Epoch(u64::MAX), Some(source), u64::MAX).encode()
+}
+
+fn too_large(error: &RowError) -> Refusal {
+    Refusal::Forbidden { why: error.to_string() }
 }
 
 /// The row of a logical cluster at the home that opens its parcel.

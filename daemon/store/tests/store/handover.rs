@@ -21,11 +21,13 @@ use hanse_tree::row::{Custody, ROW_BYTES_MAX, Row};
 use serde_json::json;
 
 use crate::members::region;
-use crate::restored::{NOW_MS, copy, learn, revived};
+use crate::restored::{NOW_MS, learn, revived};
 use crate::rig::{
     apply, configmap, content, create, data, deliver, done, draft, group, id, key, machine, put, raised, refused,
     reloaded, revision, snapshot, txn, update,
 };
+
+mod forgotten;
 
 const NAMES: [&str; 3] = ["eu", "us", "ap"];
 const EU: usize = 0;
@@ -248,40 +250,6 @@ fn at_each_step_at_most_one_group_serves_and_shows_the_doors() {
     assert_eq!(regions.state(AP).name_holder(&id("shop"), "team", 1_000_000), Some(&id("team1")));
     let custody = regions.state(EU).custody(&id("shop")).unwrap();
     assert_eq!((&custody.heir, &custody.previous, &custody.former), (&None, &Some(group("us")), &vec![group("us")]));
-}
-
-#[test]
-fn a_restored_former_home_forgets_a_workspace_that_its_heir_has_deleted_and_forgotten() {
-    let mut regions = Regions::at(OVER);
-    regions.exchange();
-    let backup = snapshot(&regions.all[US]);
-    let departures =
-        |regions: &Regions, us: &Machine| us.state().forgotten_departures(&group("ap"), &copy(&regions.all[AP], us));
-    assert_eq!(departures(&regions, &revived("us", &backup, NOW_MS)), []);
-
-    let (shop, version) = (id("shop"), regions.state(AP).tree().get(&id("shop")).unwrap().row.version);
-    let content = Vec::from_iter(regions.state(AP).cluster_content(&shop, None).cloned().map(Operation::Delete));
-    let finish = Operation::FinishWorkspace { id: shop.clone() };
-    done(&mut regions.all[AP], txn([vec![update("shop", version, "", true)], content, vec![finish]].concat()));
-    regions.exchange();
-    done(&mut regions.all[EU], txn(vec![create("successor", "root", "shop")]));
-    for at in [US, AP] {
-        regions.exchange();
-        done(&mut regions.all[at], txn(vec![Operation::ForgetTombstones(vec![shop.clone()])]));
-    }
-    regions.exchange();
-    assert!(regions.state(EU).tree().get(&shop).is_none());
-
-    let forgotten = departures(&regions, &revived("us", &backup, NOW_MS));
-    regions.restore(US, &backup);
-    done(&mut regions.all[US], txn(forgotten.into_iter().map(Operation::Yield).collect()));
-    regions.exchange();
-    for at in 0..3 {
-        assert_eq!(
-            (regions.state(at).resolve("root:shop"), regions.state(at).tree().get(&shop)),
-            (Some(id("successor")), None)
-        );
-    }
 }
 
 #[test]
