@@ -50,20 +50,17 @@ impl ReviewCommand {
 
         let response: Response = client::read(&response)?;
         let (text, region) = (response.describe(), &response.region);
-        let limit = response.review.copied_at.as_ref().map_or_else(String::new, |time| {
-            format!("the newest copy in another region was of {time}: if the region served later, repeat the revocations of that time\n")
-        });
         Ok(match (text.is_empty(), self.confirm) {
-            (true, _) => format!("region {region} has nothing to review\n{limit}"),
-            (false, true) => format!("{text}{limit}the review of region {region} is confirmed\n"),
-            (false, false) => text + &limit + &response.advice(),
+            (true, _) => format!("region {region} has nothing to review\n{}", response.limit()),
+            (false, true) => format!("{text}{}the review of region {region} is confirmed\n", response.limit()),
+            (false, false) => response.with_advice(),
         })
     }
 }
 
 impl Response {
     /// The lists, each under its heading. Empty if there is nothing to review.
-    pub(crate) fn describe(&self) -> String {
+    fn describe(&self) -> String {
         let Review { repeated, undecided, people, waiting, .. } = &self.review;
         let section = |heading: &str, items: &[Item]| {
             let line = |item: &Item| match &item.workspace {
@@ -91,7 +88,18 @@ impl Response {
         &self.review.waiting
     }
 
-    pub(crate) fn advice(&self) -> String {
-        format!("when you have dealt with it: hanse review --region {} --confirm\n", self.region)
+    /// The lists, how far the copies have reached, and what to type next.
+    pub(crate) fn with_advice(&self) -> String {
+        let (text, region) = (self.describe(), &self.region);
+        if text.is_empty() {
+            return self.limit();
+        }
+        format!("{text}{}when you have dealt with it: hanse review --region {region} --confirm\n", self.limit())
+    }
+
+    fn limit(&self) -> String {
+        self.review.copied_at.as_ref().map_or_else(String::new, |time| {
+            format!("the newest copy in another region was of {time}: if the region served later, repeat the revocations of that time\n")
+        })
     }
 }

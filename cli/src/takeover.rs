@@ -105,7 +105,7 @@ pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: boo
     if !yes && !agrees(&question).map_err(ClientError::Output)? {
         return Err(ClientError::Refused("nothing was changed: answer yes, or give --yes".to_owned()));
     }
-    let before: Lineage = client::read(&standby.ask(&json!({"request": "lineage"}))?)?;
+    let before = lineage(&standby)?;
     match standby.ask(&json!({"request": "takeover", "region": region, "confirm": true})) {
         // The daemon may close its socket before it has responded.
         Ok(_) | Err(ClientError::Unknown { .. }) => {}
@@ -119,11 +119,10 @@ pub(crate) fn run(client: &Client, region: Option<&str>, yes: bool, as_json: boo
         return Ok(format!("{:#}\n", json!({"plan": answer, "lineage": lineage, "url": url, "review": review})));
     }
 
-    let review = review.map(|(_, review)| (review.describe(), review.advice())).filter(|(text, _)| !text.is_empty());
-    let (found, advice) = review.unwrap_or_default();
+    let review = review.map(|(_, review)| review.with_advice()).unwrap_or_default();
     Ok(format!(
         "{} is region {region} now, at {url}\nit is the only voter: docs/operate/disaster.md tells how to add others, \
-         and how to go back\n{found}{advice}",
+         and how to go back\n{review}",
         plan.name
     ))
 }
@@ -164,13 +163,10 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
         ))
     };
     while begun.elapsed() < RESTART_MAX {
-        // The daemon does not respond while it restarts.
-        let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
-        now.as_ref().map_or(Ok(()), |now| expect_no_rival(now, before, plan))?;
-        match now {
-            Ok(now) if now.lineage == before.lineage && !now.restarting => return Err(failed("has not taken over")),
-            Ok(now) if now.lineage != before.lineage && now.leads => return Ok(now),
-            Ok(_) | Err(_) => std::thread::sleep(LOOK_EVERY),
+        match unrivalled(standby, plan, before)? {
+            Some(now) if now.lineage == before.lineage && !now.restarting => return Err(failed("has not taken over")),
+            Some(now) if now.lineage != before.lineage && now.leads => return Ok(now),
+            _ => std::thread::sleep(LOOK_EVERY),
         }
     }
     Err(failed("does not serve yet"))
@@ -180,15 +176,20 @@ fn restarted(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Lineage,
 fn watch_for_rival(standby: &Client, plan: &Plan, before: &Lineage) -> Result<(), ClientError> {
     let begun = Instant::now();
     while !plan.followers.is_empty() && begun.elapsed() < RIVAL_MAX {
-        let now = standby.ask(&json!({"request": "lineage"})).and_then(|now| client::read::<Lineage>(&now));
-        now.map_or(Ok(()), |now| expect_no_rival(&now, before, plan))?;
+        unrivalled(standby, plan, before)?;
         std::thread::sleep(LOOK_EVERY);
     }
     Ok(())
 }
 
-fn expect_no_rival(now: &Lineage, before: &Lineage, plan: &Plan) -> Result<(), ClientError> {
-    let Some(rival) = now.rival(before, &plan.name) else { return Ok(()) };
+fn lineage(standby: &Client) -> Result<Lineage, ClientError> {
+    client::read(&standby.ask(&json!({"request": "lineage"}))?)
+}
+
+/// The daemon's lineage; `None` while it restarts. Fails if another daemon has taken the region over.
+fn unrivalled(standby: &Client, plan: &Plan, before: &Lineage) -> Result<Option<Lineage>, ClientError> {
+    let now = lineage(standby).ok();
+    let Some(rival) = now.as_ref().and_then(|now| now.rival(before, &plan.name)) else { return Ok(now) };
     Err(ClientError::Refused(format!(
         "{rival} has taken region {} over at the same time, and counts: do not type this again; `hanse status` there shows \
          whether {} follows it",
