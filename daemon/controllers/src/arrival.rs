@@ -4,11 +4,10 @@
 //! plan nothing for it then. On arrival, one pass over its objects finds the work that its former home has left.
 
 use hanse_base::id::{ClusterId, Revision};
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::state::State;
 use hanse_store::transit::Transit;
 
-use crate::namespace::NAMESPACES;
 use crate::quota::{self, RESOURCE_QUOTAS};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 use crate::role::CLUSTER_ROLES;

@@ -4,7 +4,7 @@
 //! The scan walks indexes, in slices. It parses an object only if an index suggests that the object needs work.
 
 use hanse_store::budget::Limits;
-use hanse_store::key::{Key, Scope};
+use hanse_store::key::{Key, NAMESPACES, Scope};
 use hanse_store::owned::Dependent;
 use hanse_store::state::State;
 
@@ -12,7 +12,6 @@ use crate::arrival::is_away;
 use crate::batch::Batch;
 use crate::cluster_path;
 use crate::collector::{Collection, Verdict};
-use crate::namespace::NAMESPACES;
 use crate::namespace_defaults;
 use crate::quota::{self, RESOURCE_QUOTAS};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;

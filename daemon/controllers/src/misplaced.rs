@@ -2,12 +2,11 @@
 //! garbage collector does.
 
 use hanse_schema::metadata;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::txn::Operation;
 use serde_json::{Value, json};
 
 use crate::collector::Collection;
-use crate::namespace::NAMESPACES;
 use crate::object::{CLUSTER_ANNOTATION, draft, written_time};
 use crate::reference::Reference;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use hanse_schema::kind::Subresource;
 use hanse_schema::metadata;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use hanse_store::txn::Precondition;
@@ -19,8 +19,6 @@ use crate::object::{Condition, draft, fields_of, parse, set_condition};
 use crate::remaining::RemainingObjects;
 use crate::task::{Now, Step, Task};
 
-/// Group-resource of namespaces.
-pub(crate) const NAMESPACES: &str = "namespaces";
 /// The finalizer in a namespace's spec that keeps it until its content is deleted.
 pub(crate) const KUBERNETES: &str = "kubernetes";
 

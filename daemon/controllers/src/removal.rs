@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use hanse_schema::crd::status;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::object::Object;
 use serde_json::Value;
 
 use crate::batch::Batch;
-use crate::namespace::{NAMESPACES, mark_terminating, spec_finalizers};
+use crate::namespace::{mark_terminating, spec_finalizers};
 use crate::object::{Condition, begin_deletion, draft, set_list, written_time};
 use crate::reference::CUSTOM_RESOURCE_DEFINITIONS;
 

@@ -23,7 +23,7 @@ use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use serde_json::{Map, Value, json};
 
-use self::rules::{Roles, RuleId, selectors, written};
+use self::rules::{Roles, RuleId, written};
 use crate::managed::Write;
 use crate::object::{contains, draft, parse};
 use crate::settings::Settings;
@@ -35,6 +35,10 @@ pub(crate) const CLUSTER_ROLES: &str = "clusterroles.rbac.authorization.k8s.io";
 const MANAGER: &str = "clusterrole-aggregation-controller";
 /// No role gains rules while the aggregated roles of its logical cluster have this size together.
 const AGGREGATED_BYTES_MAX: usize = 16 << 20;
+
+fn selectors(role: &Value) -> Vec<Selector> {
+    Selector::of_aggregation(&role["aggregationRule"]).unwrap_or_default()
+}
 
 /// Whether a role has an `aggregationRule`. A byte search avoids parsing.
 fn aggregates(role: &Object) -> bool {
@@ -58,7 +62,7 @@ impl Aggregations {
     /// Records the selectors of the role at the key. Returns the item of its logical cluster if the role is aggregated.
     pub(crate) fn examine(&mut self, state: &State, key: &Key) -> Option<Item> {
         if let Some(role) = state.get(key).filter(|role| aggregates(role)) {
-            let own = selectors(&parse(&role.bytes())).unwrap_or_default();
+            let own = selectors(&parse(&role.bytes()));
             self.selectors.entry(key.cluster()).or_default().insert(key.name().to_owned(), own);
             return Some(Item::Roles(key.cluster()));
         }
@@ -78,10 +82,7 @@ impl Aggregations {
         }
         let stored = self.selectors.get(key.cluster_str())?;
         let defaults = self.defaults.get_or_insert_with(|| {
-            default_roles(settings)
-                .iter()
-                .map(|role| (metadata::name(role).to_owned(), selectors(role).unwrap_or_default()))
-                .collect()
+            default_roles(settings).iter().map(|role| (metadata::name(role).to_owned(), selectors(role))).collect()
         });
         let selects = |selectors: &Vec<Selector>| {
             std::iter::once(&event.object).chain(&event.previous).any(|role| is_selected(role, selectors))
@@ -159,8 +160,7 @@ fn participants(state: &State, scope: &Scope, aggregated: &[(&Key, &Arc<Object>)
     }
 
     let defaults = default_roles(settings);
-    let all: Vec<Selector> =
-        roles.selectors().cloned().chain(defaults.iter().filter_map(selectors).flatten()).collect();
+    let all: Vec<Selector> = roles.selectors().cloned().chain(defaults.iter().flat_map(selectors)).collect();
     let replaceable: BTreeSet<&str> = defaults.iter().map(metadata::name).collect();
     for (key, object) in state.list(scope, None) {
         if !roles.has(key.name()) && (replaceable.contains(key.name()) || is_selected(object, &all)) {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_schema::metadata;
-use hanse_store::key::{Key, Scope};
+use hanse_store::key::{Key, NAMESPACES, Scope};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use hanse_store::txn::Operation;
@@ -18,7 +18,7 @@ use hanse_store::workspace::WORKSPACES;
 use serde_json::{Map, Value};
 
 use crate::batch::Batch;
-use crate::namespace::{KUBERNETES, NAMESPACES, mark_terminating, spec_finalizers};
+use crate::namespace::{KUBERNETES, mark_terminating, spec_finalizers};
 use crate::object::{Condition, begin_deletion, draft, fields_of, finalizers, parse, set_condition};
 use crate::phase::{copy_lists, names, set_phase};
 use crate::remaining::RemainingObjects;

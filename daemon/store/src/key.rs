@@ -22,6 +22,9 @@ pub struct Key(Arc<[u8]>);
 #[error("not a key: {0}")]
 pub struct KeyError(pub &'static str);
 
+/// The resource of Namespaces.
+pub const NAMESPACES: &str = "namespaces";
+
 const NUL: u8 = 0;
 /// Separates a resource from its qualifier, such as the identity of an export.
 const QUALIFIER: u8 = b':';

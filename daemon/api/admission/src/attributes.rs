@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hanse_schema::kind::{Kind, Shape, Subresource};
 use hanse_schema::kinds::KINDS;
 use hanse_schema::metadata;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::object::Object;
 use hanse_store::state::State;
 use serde_json::{Map, Value, json};
@@ -134,7 +134,7 @@ impl<'a> Attributes<'a> {
             return Ok(());
         }
         match &self.namespace_object {
-            None => Err(ApiError::NotFound(Subject::new("", write_rules::NAMESPACES, &self.namespace))),
+            None => Err(ApiError::NotFound(Subject::new("", NAMESPACES, &self.namespace))),
             Some(object) if object.deleting() => Err(write_rules::terminating(self.subject(), &self.namespace)),
             Some(_) => Ok(()),
         }
@@ -207,7 +207,7 @@ async fn namespace_object(
     namespace: &str,
 ) -> Result<Option<Arc<Object>>, ApiError> {
     let Some(cluster) = context.cluster.filter(|_| !namespace.is_empty()) else { return Ok(None) };
-    let Ok(key) = Key::new(write_rules::NAMESPACES, cluster, "", namespace) else { return Ok(None) };
+    let Ok(key) = Key::new(NAMESPACES, cluster, "", namespace) else { return Ok(None) };
     match state.get(&key) {
         Some(object) => Ok(Some(Arc::clone(object))),
         // The local replica may not have it yet.

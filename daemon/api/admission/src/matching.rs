@@ -6,10 +6,10 @@ use hanse_schema::cause::aggregate;
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_schema::selector::label::Selector;
+use hanse_store::key::NAMESPACES;
 use serde_json::{Map, Value};
 
 use crate::attributes::{Action, Attributes, Operation};
-use crate::write_rules::NAMESPACES;
 use hanse_api_http::status::{ApiError, Subject};
 
 /// The match criteria of a webhook, policy or binding.

@@ -3,7 +3,7 @@
 
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::txn::{Exceeded, Precondition, Refusal};
 use serde_json::{Map, Value};
 
@@ -14,8 +14,6 @@ use hanse_api_context::Context;
 use hanse_api_http::status::{ApiError, Cause, Subject};
 use hanse_api_kinds::crds::{CRDS, crd_of, is_crd};
 
-/// The storage name of Namespaces.
-pub const NAMESPACES: &str = "namespaces";
 /// Namespaces that are never deleted (upstream's admission plugin NamespaceLifecycle).
 const IMMORTAL_NAMESPACES: [&str; 3] = ["default", "kube-system", "kube-public"];
 /// The suffix of API groups reserved for kcp's kinds (kcp's admission plugin ReservedCRDGroups).

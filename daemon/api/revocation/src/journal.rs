@@ -137,8 +137,18 @@ impl Header {
     }
 
     fn stored(state: &State) -> Option<Self> {
-        record::decode(state.get(&header_key())?)
+        Self::within(state, &records())
     }
+
+    /// The header of this region's journal, or of its copy of another one's.
+    pub(crate) fn within(state: &State, journal: &Scope) -> Option<Self> {
+        record::decode(state.get(&journal.key(JOURNAL_HEADER)?)?)
+    }
+}
+
+/// The entries of this region's journal, or of its copy of another one's.
+pub(crate) fn entries_within<'a>(state: &'a State, journal: &'a Scope) -> impl Iterator<Item = Entry> + 'a {
+    state.list(journal, None).filter_map(|(_, object)| record::decode(object))
 }
 
 pub(crate) fn header_key() -> Key {

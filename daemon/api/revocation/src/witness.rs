@@ -8,19 +8,17 @@ use hanse_base::id::{ClusterId, GroupId, RegionName, Revision};
 use hanse_store::published::{
     AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, USERS, WORKSPACE_TYPES,
 };
-use hanse_store::record;
 use hanse_store::state::{ROOT, State};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{self, RevocationError, response, unreadable};
-use crate::journal::{Entry, Header};
+use crate::journal::{Entry, Header, entries_within};
 use hanse_api_authz::policy::SHARED;
 use hanse_api_context::services::Services;
 use hanse_api_http::federation::ForwardedResponse;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::{JOURNAL, JOURNAL_HEADER};
 use hanse_api_publication::stay::Stay;
 
 /// The target of these requests. The listener does not serve it.
@@ -128,18 +126,15 @@ pub async fn respond(services: &Services, from: &GroupId, body: &[u8]) -> Forwar
 }
 
 fn summarize(services: &Services, state: &State, group: &GroupId, tokens: Vec<(String, String)>) -> Summary {
-    let (records, confirmed_ms) = (record::cluster(), copy::confirmed_ms(state, group));
-    let journal = copy::scope(group, JOURNAL, Some(&records));
-    let header = copy::key(group, JOURNAL, &records, JOURNAL_HEADER).and_then(|key| record::decode(state.get(&key)?));
-
+    let (journal, confirmed_ms) = (copy::journal(group), copy::confirmed_ms(state, group));
     let file = services.authenticator.tokens();
     let is_replaced = |(name, hash): &(String, String)| file.has_name(name) && !file.of_name(name).contains_key(hash);
     Summary {
         revision: copy::revision(state, group),
         confirmed_ms,
         is_restored: state.restored().is_some_and(|restored| Some(restored.at_ms) > confirmed_ms),
-        header,
-        entries: state.list(&journal, None).filter_map(|(_, object)| record::decode(object)).collect(),
+        header: Header::within(state, &journal),
+        entries: entries_within(state, &journal).collect(),
         has_all_entries: copy::has_whole_journal(state, group),
         replaced_tokens: tokens.into_iter().filter(is_replaced).map(|(_, hash)| hash).collect(),
         removed_regions: state.membership().removed_regions().iter().cloned().collect(),

@@ -184,7 +184,7 @@ pub(crate) fn first_objects(new: &NewCluster<'_>, random: &dyn Random) -> Result
     }
     for name in NAMESPACES {
         let namespace = Plain {
-            resource: hanse_api_admission::write_rules::NAMESPACES,
+            resource: hanse_store::key::NAMESPACES,
             kind: "Namespace",
             api_version: "v1",
             name,

@@ -36,14 +36,6 @@ struct Role {
     rules: Rc<[RuleId]>,
 }
 
-/// The selectors of a role's `aggregationRule`. `None` if it has no such rule, or an invalid selector: its rules then
-/// stay as they are.
-pub(super) fn selectors(role: &Value) -> Option<Vec<Selector>> {
-    role["aggregationRule"].as_object()?;
-    let all = items(&role["aggregationRule"]["clusterRoleSelectors"]);
-    all.iter().map(|selector| Selector::from_object(selector, "").ok()).collect()
-}
-
 impl Roles {
     pub(super) fn has(&self, name: &str) -> bool {
         self.roles.contains_key(name)
@@ -54,7 +46,8 @@ impl Roles {
         let labels = metadata::labels(role).into_iter().flatten();
         let labels = labels.map(|(key, value)| (key.clone(), text(value).to_owned())).collect();
         let rules = self.shared(rules);
-        self.roles.insert(name.to_owned(), Role { labels, selectors: selectors(role), rules });
+        let selectors = Selector::of_aggregation(&role["aggregationRule"]);
+        self.roles.insert(name.to_owned(), Role { labels, selectors, rules });
     }
 
     /// Replaces the rules of a role.

@@ -84,6 +84,14 @@ impl Selector {
         if causes.is_empty() { Ok(Self { requirements }) } else { Err(causes) }
     }
 
+    /// The selectors of a ClusterRole's `aggregationRule`. `None` without a rule, or with an invalid selector: such a role
+    /// aggregates nothing.
+    #[must_use]
+    pub fn of_aggregation(rule: &Value) -> Option<Vec<Self>> {
+        let all = rule.as_object()?.get("clusterRoleSelectors").and_then(Value::as_array).into_iter().flatten();
+        all.map(|selector| Self::from_object(selector, "").ok()).collect()
+    }
+
     /// Whether it selects everything.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -6,7 +6,7 @@ use hanse_delivery::record::{self, CLUSTER, KEEP, LEAVING, Leaving, PREFIX, RECO
 use hanse_schema::cause::Cause;
 use hanse_schema::export::{BINDINGS, GROUP};
 use hanse_schema::metadata;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
@@ -18,7 +18,6 @@ use hanse_api_kinds::stored_object::set_annotation;
 
 /// The condition of a binding whose export names clusters.
 const CLUSTER_CHOSEN: &str = "ClusterChosen";
-const NAMESPACES: &str = "namespaces";
 
 /// Chooses the cluster of a binding that names none, and orders the deletion of the namespaces that are gone.
 pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, offer: Option<&Offer>) {

@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_schema::metadata;
 use hanse_store::key::{Key, Scope};
-use hanse_store::record;
 use hanse_store::state::State;
 use serde_json::Value;
 
@@ -19,7 +18,6 @@ use crate::journal::{self, Entry, Header, Version};
 use crate::narrowing::{Change, Narrowing, named, narrow, renewed};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy;
-use hanse_api_publication::excerpt::JOURNAL_HEADER;
 
 /// The most findings that the notes name.
 const NAMED_MAX: usize = 100;
@@ -53,13 +51,12 @@ impl Journals {
         let mut ended = Self::default();
         for (group, scope) in &journals {
             let is_origin = group.as_str() == taken.group;
-            let header = scope.key(JOURNAL_HEADER).and_then(|key| record::decode::<Header>(state.get(&key)?));
-            let begins_later = header.is_none_or(|header| header.complete_after > taken.revision);
+            let begins_later = Header::within(state, scope).is_none_or(|header| header.complete_after > taken.revision);
             // A removed region may have served for a while after the last copy.
             if (is_origin && (begins_later || state.is_removed(group))) || !copy::has_whole_journal(state, group) {
                 ended.incomplete.insert(group.clone());
             }
-            for entry in state.list(scope, None).filter_map(|(_, object)| record::decode::<Entry>(object)) {
+            for entry in journal::entries_within(state, scope) {
                 ended.entries.entry(entry.key.clone()).or_default().push((entry, is_origin));
             }
         }

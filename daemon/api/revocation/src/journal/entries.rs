@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use hanse_base::id::ClusterId;
 use hanse_base::mutant::Mutant;
-use hanse_schema::metadata;
 use hanse_store::event_kind::EventKind;
 use hanse_store::history::Event;
-use hanse_store::key::{Key, Scope};
+use hanse_store::key::{Key, NAMESPACES, Scope};
 use hanse_store::object::Object;
 use hanse_store::published::{CLUSTER_ROLES, SERVICE_ACCOUNTS};
 use hanse_store::record;
@@ -20,7 +19,8 @@ use serde_json::Value;
 
 use super::{Entry, Version, entry_key, is_small, records, stored_entry};
 use crate::narrowing::{
-    AGGREGATIONS, SECRETS, access_fields, aggregation_rules, has_changed_selected_label, narrow_in_force,
+    AGGREGATIONS, SECRETS, access_fields, aggregation_rules, concerns_aggregation, has_other_aggregation,
+    may_lose_later, narrow_in_force,
 };
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES, SHARED};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -28,7 +28,6 @@ use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy;
 use hanse_api_publication::excerpt::scope;
 
-pub(super) const NAMESPACES: &str = "namespaces";
 /// The examined resources that a namespace holds.
 const NAMESPACED: [&str; 4] = [ROLE_BINDINGS, ROLES, SERVICE_ACCOUNTS, SECRETS];
 
@@ -69,26 +68,29 @@ impl Update<'_> {
         let previous = event.previous.as_ref().and_then(|object| parsed(&object.bytes()).ok());
         let object = (event.kind != EventKind::Deleted).then_some(&event.object);
         let mut fields = object.and_then(|object| access_fields(&event.key, object));
-        let (mut may_lose, mut fits) = (false, true);
-        if let Some(role) = fields.as_mut().filter(|_| event.key.resource() == CLUSTER_ROLES) {
-            let before = previous.as_ref().unwrap_or(&Value::Null);
-            let has_other_rule = previous.is_some() && before["aggregationRule"] != role["aggregationRule"];
-            let is_relabelled = previous.is_some() && metadata::labels(before) != metadata::labels(role);
-            self.reaggregated.extend(has_other_rule.then(|| event.key.cluster()));
-            if has_other_rule || is_relabelled || last.is_some() {
-                let rules = self.aggregations.entry(event.key.cluster());
-                fits = set_aggregations(role, rules.or_insert_with(|| aggregations_at(self.state, event)).as_ref());
-            }
-            // These take permissions away later: by the controller's write, or by a stricter rule of another role.
-            may_lose = has_other_rule || (is_relabelled && has_changed_selected_label(before, role));
-        }
+        let role = fields.as_mut().filter(|_| event.key.resource() == CLUSTER_ROLES);
+        let older = previous.as_ref().filter(|_| role.is_some());
+        let fits = role.is_none_or(|role| self.add_aggregations(event, older, role, last.is_some()));
 
-        let has_lost = narrow_in_force(self.state, &event.key, previous.as_ref(), fields.as_ref()).is_some();
+        let loses = narrow_in_force(self.state, &event.key, previous.as_ref(), fields.as_ref()).is_some()
+            || older.zip(fields.as_ref()).is_some_and(|(older, newer)| may_lose_later(older, newer));
         let version = if fits { Version::of(fields) } else { Version::TooLarge };
-        if has_lost || may_lose || !fits || last.is_some_and(|last| last.version != version) {
+        if loses || !fits || last.is_some_and(|last| last.version != version) {
             let entry = Entry { key: event.key.clone(), revision: event.revision, version, at_ms: self.at_ms };
             self.changed.insert(entry_key, entry);
         }
+    }
+
+    /// Gives a ClusterRole its [`AGGREGATIONS`], if an entry may need them. Returns false if they are too many.
+    fn add_aggregations(&mut self, event: &Event, older: Option<&Value>, role: &mut Value, has_entry: bool) -> bool {
+        if older.is_some_and(|older| has_other_aggregation(older, role)) {
+            self.reaggregated.insert(event.key.cluster());
+        }
+        if !has_entry && !older.is_some_and(|older| concerns_aggregation(older, role)) {
+            return true;
+        }
+        let rules = self.aggregations.entry(event.key.cluster()).or_insert_with(|| aggregations_at(self.state, event));
+        set_aggregations(role, rules.as_ref())
     }
 
     /// Gives the entries of the other ClusterRoles the new aggregation rules. Their own labels and revisions stay.

@@ -9,11 +9,11 @@ use hanse_runner::reconciler::{ReconcileError, Reconciler, ReconcilerName};
 use hanse_runner::wake::{Changes, Wake};
 use hanse_store::format::WITH_REVOCATIONS;
 use hanse_store::history::Event;
-use hanse_store::key::Scope;
+use hanse_store::key::{NAMESPACES, Scope};
 use hanse_store::record;
 use hanse_store::watch_hub::Subscription;
 
-use super::entries::{NAMESPACES, entries};
+use super::entries::entries;
 use super::{BATCH_MAX, Header, RESOURCES, header_key, write};
 use crate::error::{RevocationError, commit};
 use hanse_api_context::services::Services;
@@ -44,7 +44,8 @@ impl JournalKeeper {
         let mut subscriptions = std::mem::take(&mut self.subscriptions);
         let view = if subscriptions.is_empty() { home.read_linearizable().await? } else { home.read_local() };
         if view.format() < WITH_REVOCATIONS {
-            return Ok(Wake::after(UPGRADE_EVERY));
+            let changes = Some(Changes::In(watched().collect(), view.revision()));
+            return Ok(Wake { pause: PAUSE, timeout: Some(UPGRADE_EVERY), changes, signal: None });
         }
 
         let mut header = Header::of(&view);

@@ -101,11 +101,23 @@ impl Narrowed {
     }
 }
 
-/// Whether a label has changed that one of the newer version's [`AGGREGATIONS`] reads.
-pub(crate) fn has_changed_selected_label(older: &Value, newer: &Value) -> bool {
+/// Whether two versions of a ClusterRole differ in their aggregation rule.
+pub(crate) fn has_other_aggregation(older: &Value, newer: &Value) -> bool {
+    older["aggregationRule"] != newer["aggregationRule"]
+}
+
+/// Whether [`AGGREGATIONS`] is needed to judge a change of a ClusterRole.
+pub(crate) fn concerns_aggregation(older: &Value, newer: &Value) -> bool {
+    has_other_aggregation(older, newer) || metadata::labels(older) != metadata::labels(newer)
+}
+
+/// Whether a change of a ClusterRole can take permissions away later: by the controller's write, or by a stricter rule of
+/// another role. The newer version has its [`AGGREGATIONS`].
+pub(crate) fn may_lose_later(older: &Value, newer: &Value) -> bool {
     let all = Vec::from_iter(items(&newer[AGGREGATIONS]).iter().flat_map(selectors));
     let mut terms = all.iter().flat_map(Selector::requirements);
-    terms.any(|term| metadata::label(older, &term.key) != metadata::label(newer, &term.key))
+    has_other_aggregation(older, newer)
+        || terms.any(|term| metadata::label(older, &term.key) != metadata::label(newer, &term.key))
 }
 
 /// The rules that both versions have; `None` if the newer one has all of the older one's.
@@ -115,8 +127,7 @@ fn common_rules(older: &Value, newer: &Value) -> Result<Option<Vec<Rule>>, Undec
 }
 
 fn selectors(rule: &Value) -> Vec<Selector> {
-    let all = items(&rule["clusterRoleSelectors"]).iter();
-    all.filter_map(|selector| Selector::from_object(selector, "").ok()).collect()
+    Selector::of_aggregation(rule).unwrap_or_default()
 }
 
 fn shown(rule: &[Selector]) -> String {

@@ -12,7 +12,7 @@ use hanse_schema::export::BINDINGS;
 use hanse_schema::kind::Kind;
 use hanse_schema::kinds::workload::PLACEHOLDERS;
 use hanse_schema::protobuf;
-use hanse_store::key::Key;
+use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::state::State;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
@@ -21,7 +21,6 @@ use serde_json::json;
 
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::passing::pass;
-use hanse_api_admission::write_rules::NAMESPACES;
 use hanse_api_context::services::Services;
 use hanse_api_export::delivery::{Delivery, decoding};
 use hanse_api_http::body::{Body, Response};

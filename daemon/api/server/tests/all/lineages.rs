@@ -152,17 +152,24 @@ fn restored_accounts<const N: usize>(region: &Region, saved: &State, names: [&st
     (accounts.map(|(bytes, key)| filter.apply(&key, &bytes).is_some()), filter.notes(|_| "globex".to_owned()))
 }
 
+/// Backs up the region of globex with two accounts. Then deletes the one named `revoked`, which no journal has recorded yet.
+async fn revoke_after_backup(all: &[Region], other: &str) -> State {
+    let us = &all[1];
+    for name in ["revoked", other] {
+        us.post(&format!("{GLOBEX}{ACCOUNTS}"), &named(name)).await.expect(201);
+    }
+    spread(all).await;
+    let saved = backup(us);
+    us.delete(&format!("{GLOBEX}{ACCOUNTS}/revoked")).await.expect(200);
+    saved
+}
+
 #[tokio::test]
 async fn a_revocation_holds_although_the_deletion_of_its_workspace_begins_before_it_is_recorded() {
     let all = world().await;
     let us = &all[1];
-    for name in ["revoked", "swept"] {
-        us.post(&format!("{GLOBEX}{ACCOUNTS}"), &named(name)).await.expect(201);
-    }
-    spread(&all).await;
-    let saved = backup(us);
+    let saved = revoke_after_backup(&all, "swept").await;
 
-    us.delete(&format!("{GLOBEX}{ACCOUNTS}/revoked")).await.expect(200);
     us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
     let id = saved.resolve("root:globex").unwrap();
     commit(us, Operation::Delete(Key::new(SERVICE_ACCOUNTS, &id, "default", "swept").unwrap()));
@@ -267,14 +274,8 @@ async fn an_aggregated_role_that_was_created_again_with_less_is_listed() {
 #[tokio::test(start_paused = true)]
 async fn a_revocation_holds_although_its_workspace_moves_before_it_is_recorded() {
     let all = world().await;
-    let us = &all[1];
-    for name in ["revoked", "moved"] {
-        us.post(&format!("{GLOBEX}{ACCOUNTS}"), &named(name)).await.expect(201);
-    }
-    spread(&all).await;
-    let saved = backup(us);
+    let saved = revoke_after_backup(&all, "moved").await;
 
-    us.delete(&format!("{GLOBEX}{ACCOUNTS}/revoked")).await.expect(200);
     offer(&all, saved.resolve("root:globex").unwrap().as_str(), (1, 0));
     assert_eq!(drive(&all, async || exchange(&all).await).await, None);
     spread(&all).await;

@@ -5,9 +5,9 @@ use hanse_api_http::lifecycle::STAGES;
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
 use hanse_schema::crd::status::CLEANUP;
 use hanse_schema::metadata;
+use hanse_store::key::NAMESPACES;
 use serde_json::Value;
 
-const NAMESPACES: &str = "namespaces";
 const OF_NAMESPACE: &str = "kubernetes";
 
 /// Removes the finalizers, initializers and terminators that the server does not remove itself.
