@@ -273,7 +273,9 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     let shell = shell(&federation)?.with_timeout_s(600);
     shell.run(&works(
         "set -e; hanse ws create shop --region us; hanse ws move root:shop --region ap --unpin
-         hanse backup region -q --region us --to us.backup; at ap-1 root delete ws shop; hanse ws create shop --region eu
+         hanse ws create org --region ap; for name in kept gone; do hanse ws create root:org:$name --region us; done
+         hanse backup region -q --region us --to us.backup; hanse ws delete :root:org --recursive
+         at ap-1 root delete ws shop; hanse ws create shop --region eu
          at eu-1 root:shop create configmap living",
         &[],
     ))?;
@@ -288,6 +290,12 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     shell.run(&works(
         "set -e; for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; [ $(at $daemon root get ws -o name | wc -l) = 1 ]; done",
         &["living"],
+    ))?;
+    // The children are back as orphans of a parent that no region knows.
+    shell.run(&works(
+        r"set -e; org=$(hanse review --region us | sed -n 's/^ *\([a-z0-9]*\):kept: the workspace was deleted.*/\1/p')
+          hanse ws move :$org:kept --to :root:kept; hanse ws delete :$org:gone; at eu-1 root:kept get namespace default",
+        &[":gone is deleted"],
     ))?;
     end(federation)
 }

@@ -41,9 +41,14 @@ impl Delete {
         // Another workspace may take the name at any time.
         let uid = &workspace["metadata"]["uid"];
         kube.delete_with(&url, &json!({"preconditions": {"uid": uid}}))?;
-        let began = Instant::now();
+        let (began, is_orphan) = (Instant::now(), parent != "root" && !parent.contains(':'));
         let is_gone = loop {
-            let is_gone = unless("NotFound", kube.get(&url))?.is_none_or(|now| now["metadata"]["uid"] != *uid);
+            // A deleted parent is served only while it has an orphan.
+            let now = match unless("NotFound", kube.get(&url)) {
+                Err(ClientError::Status { reason, .. }) if reason == "Forbidden" && is_orphan => None,
+                now => now?,
+            };
+            let is_gone = now.is_none_or(|now| now["metadata"]["uid"] != *uid);
             if is_gone || began.elapsed() >= self.timeout {
                 break is_gone;
             }

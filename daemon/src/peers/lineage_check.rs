@@ -24,7 +24,7 @@ use hanse_store::home::{CommitError, Home, commit};
 use hanse_store::restored::Learned;
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Txn};
-use hanse_store::yielding::Yielding;
+use hanse_store::yielding::{Owners, Yielding};
 use hanse_sync::mesh::LinkState;
 use hanse_tree::documents::Documents;
 use hanse_tree::row::Row;
@@ -76,7 +76,9 @@ impl LineageCheck {
         let is_newer = self.api.compare_with(witness).await?;
 
         let state = self.home.read_linearizable().await?;
-        let (findings, operations) = newer_rows(&state, witness, &copy, is_newer);
+        let absent = Vec::from_iter(state.absent_from(&copy).into_iter().map(|(id, _)| id));
+        let owners = if is_newer { Some(self.api.owners_at(witness, &absent).await?) } else { None };
+        let (findings, operations) = newer_rows(&state, witness, &copy, owners.as_ref());
         drop(state);
         self.api.add_findings(findings).await?;
         commit_all(&*self.home, &*self.clock, &operations, ROWS_MAX).await?;
@@ -141,20 +143,20 @@ pub(super) fn newer_rows(
     state: &State,
     witness: &GroupId,
     copy: &Documents,
-    is_newer: bool,
+    newer: Option<&Owners>,
 ) -> (Vec<Finding>, Vec<Operation>) {
     let (mut findings, mut operations) = (Vec::new(), Vec::new());
     let can_yield = state.format() >= WITH_YIELDING;
-    for yielding in state.yieldings(copy, is_newer) {
+    for yielding in state.yieldings(copy, newer) {
         findings.extend(match (&yielding, can_yield) {
             (Yielding::ClaimLast(id), _) => {
                 let text = "the workspace was deleted, and is back with its objects and grants";
                 Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
-            (Yielding::Forget(_), _) => None,
+            (Yielding::Forget(_) | Yielding::Depart(..), _) => None,
             (Yielding::Follow(id, _), _) if has_same_place(state, copy, id) => None,
             (Yielding::Follow(id, _), true) => {
-                let before = state.tree().path(id).unwrap_or_else(|| id.to_string());
+                let before = state.tree().address(id);
                 let text = format!("the workspace was renamed or moved from {before}");
                 Some(Finding::decided(Some(id.clone()), witness, text))
             }
@@ -187,7 +189,7 @@ fn has_same_place(state: &State, copy: &Documents, id: &ClusterId) -> bool {
 /// raises the epoch, too, but gives no custody to a workspace that has never left.
 fn been_away(state: &State, witness: &GroupId, copy: &Documents) -> Vec<Finding> {
     let text = "the workspace had another home in between: repeat the revocations in its Roles, RoleBindings, service \
-                accounts, token Secrets and claims";
+                accounts, claims, and Secrets that hold tokens or that tokens are bound to";
     let has_returned = |id: &ClusterId, epoch| {
         copy.get(id)
             .is_some_and(|row| row.epoch > epoch && row.custody.is_some() && !row.deleted && row.heir().is_none())

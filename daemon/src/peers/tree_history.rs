@@ -94,7 +94,7 @@ impl HistoryCheck {
         self.note(group, false)?;
         let parts = Vec::from_iter(Learned::parts(&view, group, &copy, &heads).into_iter().map(Operation::Salvage));
         commit_all(&*self.home, &*self.clock, &parts, 1).await?;
-        let (_, newer_names) = newer_rows(&*self.home.read_linearizable().await?, group, &copy, false);
+        let (_, newer_names) = newer_rows(&*self.home.read_linearizable().await?, group, &copy, None);
         commit_all(&*self.home, &*self.clock, &newer_names, ROWS_MAX).await?;
         tracing::error!(%group, lost, "this region had lost changes that another has seen: its part of the tree begins anew");
         self.note(group, true)

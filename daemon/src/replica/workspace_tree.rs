@@ -81,11 +81,8 @@ pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: us
 /// The live workspaces whose parent is deleted, has not arrived yet, or would have closed a cycle.
 fn orphans(state: &State) -> Vec<String> {
     let live = state.tree().iter().filter(|(id, node)| !node.row.deleted && id.as_str() != ROOT);
-    live.filter_map(|(id, node)| match &node.parent {
-        Some(parent) => (!state.tree().is_live(parent)).then(|| format!("{parent}:{}", node.name)),
-        None => Some(id.to_string()),
-    })
-    .collect()
+    let orphans = live.filter(|(_, node)| node.parent.as_ref().is_none_or(|parent| !state.tree().is_live(parent)));
+    orphans.map(|(id, _)| state.tree().address(id)).collect()
 }
 
 fn descend(state: &State, path: &str, after: Option<&str>, nodes_max: usize) -> Result<Page, String> {

@@ -444,7 +444,7 @@ impl State {
                     self.reservations.fulfil(&placement.parent, &placement.name, &row.id);
                 }
             }
-            let gone = removed.iter().map(|id| self.tree.remove(group, id)).collect::<Vec<_>>();
+            let gone = removed.iter().map(|id| self.remove_row(group, id)).collect::<Vec<_>>();
             let come = self.tree.put_all(rows.into_iter().map(|row| (group.clone(), row)));
             let adopted = self.accept_adoption(&contested);
             for changed in gone.into_iter().chain([come, adopted]) {

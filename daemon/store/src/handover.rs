@@ -24,6 +24,7 @@ use hanse_base::id::{ClusterId, Epoch, GroupId, Revision, is_segment};
 use hanse_base::mutant::Mutant;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::parcel::with_heir;
 use crate::apply::{Steps, malformed};
 use crate::format;
 use crate::key::Key;

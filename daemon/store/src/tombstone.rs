@@ -103,7 +103,7 @@ impl State {
     pub(crate) fn forget_own_row(&mut self, id: &ClusterId) {
         self.own.forget(id);
         if self.ignored.remove(&(self.group.clone(), id.clone())).is_none() {
-            let changed = self.tree.remove(&self.group, id);
+            let changed = self.remove_row(&self.group.clone(), id);
             self.project(changed);
         }
     }

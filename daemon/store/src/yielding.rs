@@ -5,13 +5,15 @@
 //! | was renamed or moved later | takes the copy's placements, so every path stays as the other regions know it |
 //! | was deleted | is back, and claims its name after all other claims |
 //! | is forgotten, and the workspace was between two regions | is back in the same way when its parcel opens |
-//! | is forgotten, after a move away and a deletion there | is forgotten again |
+//! | is forgotten, after a move away and a deletion there | is forgotten again. While its last home keeps the tombstone, objects here become a parcel |
 //!
 //! Lamport timestamps order the placements. A new lineage continues them at its first revision, which is above every
 //! timestamp of the lost one. So no copy undoes a rename that the new lineage has made.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Epoch, GroupId};
 use hanse_base::mutant::Mutant;
 use hanse_tree::documents::Documents;
 use hanse_tree::packed::Packed;
@@ -20,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::apply::{Steps, malformed};
 use crate::format;
+use crate::handover::with_heir;
 use crate::restored::STEPS_PER_SECOND;
 use crate::state::State;
 use crate::transit::{Phase, Transit};
@@ -35,23 +38,24 @@ pub enum Yielding {
     ClaimLast(ClusterId),
     /// The workspace has left this group, and was deleted. The row that tells of its departure goes.
     Forget(ClusterId),
+    /// The workspace has left this group, and that one has its latest row. The objects here go to the operator.
+    Depart(ClusterId, GroupId),
 }
 
+/// The groups whose rows count in another group's tree, with the epochs of those rows.
+pub type Owners = BTreeMap<ClusterId, (GroupId, Epoch)>;
+
 impl State {
-    /// What another group's copy of this group's rows demands. A copy that `is_newer` than this state lacks a row only
-    /// because the workspace was deleted, and its tombstone has been dropped.
+    /// What another group's copy of this group's rows demands. `newer` is given if the copy is newer than this state, and has
+    /// that group's owners of the ids that are [absent](State::absent_from).
     #[must_use]
-    pub fn yieldings(&self, copy: &Documents, is_newer: bool) -> Vec<Yielding> {
+    pub fn yieldings(&self, copy: &Documents, newer: Option<&Owners>) -> Vec<Yielding> {
         if Mutant::PastDisplaces.lives() {
             return Vec::new();
         }
         let yielding = |id: &ClusterId| {
-            let own = &self.tree.get(id)?.row;
+            let (own, row) = (&self.tree.get(id)?.row, copy.get(id)?);
             let placed = last_lamport(own)?;
-            let Some(row) = copy.get(id) else {
-                return (is_newer && self.is_old(own)).then(|| Yielding::ClaimLast(id.clone()));
-            };
-
             let seen = last_lamport(&row).filter(|_| row.epoch >= own.epoch && row.heir().is_none())?;
             let is_deleted = row.deleted || is_deleting(&row.content.unpack());
             if is_deleted && seen >= placed {
@@ -60,20 +64,41 @@ impl State {
             let places = Row { content: Packed::default(), custody: None, ..row };
             (seen > placed).then(|| places.encode().ok()).flatten().map(|row| Yielding::Follow(id.clone(), row.into()))
         };
-        let at_home = self.clusters().filter(|(_, cluster)| !cluster.deleting).filter_map(|(id, _)| yielding(id));
-        at_home.chain(is_newer.then(|| self.forgotten_moves(copy)).into_iter().flatten()).collect()
+        let forgotten = newer.into_iter().flat_map(|owners| self.forgotten(copy, owners));
+        self.living().filter_map(yielding).chain(forgotten).collect()
     }
 
-    /// What follows for the moved and moving workspaces that a newer copy lacks. No tombstone is left of them, so their old
-    /// rows would count again in every region, and would take their names back.
-    fn forgotten_moves(&self, copy: &Documents) -> Vec<Yielding> {
-        let departed = self.own.rows().filter(|row| self.has_left(row)).map(|row| row.id);
-        let packed = self.transits().into_iter().map(|(id, _)| id);
-        let packed = packed.filter(|id| self.unopened_row(id).is_some_and(|row| self.is_old(&row)));
+    /// The workspaces whose objects this group has from before this lineage, and whose rows a copy lacks. Each has its epoch.
+    #[must_use]
+    pub fn absent_from(&self, copy: &Documents) -> Vec<(ClusterId, Epoch)> {
+        let at_home = self.living().filter_map(|id| Some(Row::clone(&self.tree.get(id)?.row)));
+        let packed = self.transits().into_iter().filter_map(|(id, _)| self.unopened_row(&id));
+        let absent = at_home.chain(packed).filter(|row| self.is_old(row) && copy.get(&row.id).is_none());
+        absent.map(|row| (row.id, row.epoch)).collect()
+    }
 
-        let is_forgotten = |id: &ClusterId| copy.get(id).is_none();
-        let forgotten = departed.filter(is_forgotten).map(Yielding::Forget);
-        forgotten.chain(packed.filter(is_forgotten).map(Yielding::ClaimLast)).collect()
+    /// What this group tells a new lineage of these workspaces.
+    pub fn owners(&self, ids: impl Iterator<Item = ClusterId>) -> Owners {
+        ids.filter_map(|id| self.believed(&id).map(|(owner, epoch)| (id.clone(), (owner.clone(), epoch)))).collect()
+    }
+
+    /// A newer copy lacks a row only because this group has forgotten it, after the workspace's deletion. Such a row must
+    /// not take its name back, and must not count here while the other groups believe a later one.
+    fn forgotten(&self, copy: &Documents, owners: &Owners) -> Vec<Yielding> {
+        let departed = self.own.rows().filter(|row| self.has_left(row) && copy.get(&row.id).is_none());
+        let absent = self.absent_from(copy).into_iter().filter_map(|(id, epoch)| {
+            match owners.get(&id).filter(|(owner, _)| *owner != self.group) {
+                None => Some(Yielding::ClaimLast(id)),
+                Some((owner, later)) if *later > epoch => Some(Yielding::Depart(id, owner.clone())),
+                // The workspace is just arriving here.
+                Some(_) => None,
+            }
+        });
+        departed.map(|row| Yielding::Forget(row.id)).chain(absent).collect()
+    }
+
+    fn living(&self) -> impl Iterator<Item = &ClusterId> {
+        self.clusters().filter(|(_, cluster)| !cluster.deleting).map(|(id, _)| id)
     }
 
     /// Whether a row of this group tells of a move before this lineage, and no parcel here is still to be opened for it.
@@ -122,6 +147,7 @@ impl Steps<'_> {
             Yielding::Follow(id, newer) => self.follow(&id, &newer),
             Yielding::ClaimLast(id) => self.claim_last(&id),
             Yielding::Forget(id) => self.forget_departure(&id),
+            Yielding::Depart(id, heir) => self.depart(&id, heir),
         }
     }
 
@@ -157,6 +183,18 @@ impl Steps<'_> {
         left.map_or(Ok(()), |left| self.set_transit(id, Some(Transit { phase: Phase::Kept, ..left })))
     }
 
+    fn depart(&mut self, id: &ClusterId, heir: GroupId) -> Result<(), Refusal> {
+        let row = self.placed_row_at_home(id).or_else(|| self.state.unopened_row(id));
+        let Some(row) = row.filter(|_| heir != self.state.group) else { return Ok(()) };
+        let epoch = row.epoch;
+        if self.state.cluster(id).is_some() {
+            self.leave(id, &heir)?;
+        } else if row.heir() != Some(&self.state.group) {
+            self.own(with_heir(row, &heir))?;
+        }
+        self.set_transit(id, Some(Transit { epoch, peer: heir, at_ms: self.time_ms, phase: Phase::Kept }))
+    }
+
     fn placed_row_at_home(&self, id: &ClusterId) -> Option<Row> {
         let node = self.state.cluster(id).and(self.state.tree.get(id))?;
         Some(Row::clone(&node.row)).filter(|row| !row.placements.is_empty())
@@ -170,9 +208,13 @@ impl Steps<'_> {
             return vec![Placement { lamport: state.tree.next_lamport(), ..self.last_claim(last) }];
         }
         let holder = state.tree.child(&last.parent, &last.name).and_then(|holder| state.tree.get(holder));
-        let is_taken = holder.is_some_and(|holder| {
-            let newer_from = if holder.owner == state.group { state.first_lamport() } else { last.lamport };
-            last_lamport(&holder.row) >= Some(newer_from)
+        let is_taken = holder.is_some_and(|holder| match holder.row.placements.as_slice() {
+            // A last claim repeats the place before it.
+            [.., before, claim] if (&before.parent, &before.name) == (&claim.parent, &claim.name) => false,
+            [.., claim] if holder.owner == state.group => claim.lamport >= state.first_lamport(),
+            // Without a reservation, the holder may have lost against this very row.
+            [.., claim] => claim.reserved && claim.lamport >= last.lamport,
+            [] => false,
         });
         if is_taken { vec![self.last_claim(last)] } else { row.placements.clone() }
     }

@@ -255,6 +255,22 @@ impl Tree {
         assert_eq!(self.lamport, self.highest_lamport(), "lamport");
     }
 
+    /// The text by which [`Self::resolve`] finds a node: its path, which for an orphan begins with the id of its parent.
+    #[must_use]
+    pub fn address(&self, id: &ClusterId) -> String {
+        let (mut segments, mut top) = (Vec::new(), id);
+        while segments.len() < PATH_SEGMENTS_MAX - 1
+            && let Some(node) = self.get(top).filter(|node| !node.row.deleted)
+            && let Some(parent) = &node.parent
+        {
+            segments.push(&*node.name);
+            top = parent;
+        }
+        segments.push(top.as_str());
+        segments.reverse();
+        segments.join(":")
+    }
+
     /// Whether a node is live, and its parent is deleted.
     #[must_use]
     pub fn is_orphan(&self, id: &ClusterId) -> bool {

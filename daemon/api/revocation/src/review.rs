@@ -140,7 +140,7 @@ impl Review {
 
         let findings = record::scope(FINDINGS);
         for finding in state.list(&findings, None).filter_map(|(_, object)| record::decode::<Finding>(object)) {
-            let workspace = finding.workspace.map(|id| state.tree().path(&id).unwrap_or_else(|| id.to_string()));
+            let workspace = finding.workspace.map(|id| state.tree().address(&id));
             let list = if finding.is_decided { &mut review.repeated } else { &mut review.undecided };
             list.push(Item { workspace, text: finding.text, region: Some(finding.witness) });
         }

@@ -9,6 +9,7 @@ use hanse_store::published::{
     AGENTS, AUTHENTICATIONS, CLUSTER_ROLE_BINDINGS, CLUSTER_ROLES, EXPORTS, ISSUERS, USERS, WORKSPACE_TYPES,
 };
 use hanse_store::state::{ROOT, State};
+use hanse_store::yielding::Owners;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -50,6 +51,8 @@ enum Request {
     Summary(Vec<(String, String)>),
     /// Asks for the [`Copies`] of the first of these logical clusters, in the copy of a group.
     Clusters { of: GroupId, ids: Vec<ClusterId> },
+    /// Asks for the [`Owners`] of these workspaces.
+    Owners(Vec<ClusterId>),
 }
 
 /// What a region knows of the sender as a whole.
@@ -112,6 +115,19 @@ pub(crate) async fn copies(
     Ok(copies)
 }
 
+/// The owners of some workspaces in the tree of `witness`.
+///
+/// # Errors
+/// That region is unavailable.
+pub async fn owners(services: &Services, witness: &GroupId, ids: &[ClusterId]) -> Result<Owners, RevocationError> {
+    let mut all = Owners::new();
+    for batch in ids.chunks(CLUSTERS_MAX) {
+        let request = Request::Owners(batch.to_vec());
+        all.append(&mut error::ask(services, witness, TARGET, &request, RESPONSE_TIMEOUT).await?);
+    }
+    Ok(all)
+}
+
 /// The response at [`TARGET`].
 pub async fn respond(services: &Services, from: &GroupId, body: &[u8]) -> ForwardedResponse {
     let read = async {
@@ -121,6 +137,7 @@ pub async fn respond(services: &Services, from: &GroupId, body: &[u8]) -> Forwar
     match read.await {
         Ok((Request::Summary(tokens), state)) => response(Ok(summarize(services, &state, from, tokens))),
         Ok((Request::Clusters { of, ids }, state)) => response(Ok(copies_of(&state, &of, &ids))),
+        Ok((Request::Owners(ids), state)) => response(Ok(state.owners(ids.into_iter().take(CLUSTERS_MAX)))),
         Err(error) => response(Err::<(), _>(error)),
     }
 }

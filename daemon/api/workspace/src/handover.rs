@@ -181,6 +181,12 @@ impl Move<'_> {
         // A target that has lost the objects must not make the source drop its own. Any parcel has one, its label.
         let is_lost = is_superseded && state.is_content_lost(self.id) && state.moving_objects(self.id) > 1;
         let is_late = is_superseded && !Mutant::ArrivesInAnyEpoch.lives();
+        // A move of an older state may have ended long ago, and the workspace may have returned.
+        if matches!(phase, Phase::Offered { .. }) && !is_removed && state.must_learn_from(peer) {
+            return Err(Halt::Wait(format!(
+                "this region has begun anew, and has not been compared with region {peer}"
+            )));
+        }
         drop(state);
         match phase {
             Phase::Offered { .. } if is_removed => Err(Halt::Refused(format!("region {peer} was removed"))),

@@ -11,7 +11,7 @@ use hanse_api_authz::decision::Rights;
 use hanse_api_authz::rule::{Action, TENANCY};
 use hanse_api_context::services::Services;
 use hanse_api_http::federation::locate::ClusterLocation;
-use hanse_api_http::request::{Request, RequestKind};
+use hanse_api_http::request::{Request, RequestKind, Verb};
 use hanse_api_http::status::{ApiError, Subject};
 
 /// The maximum number of children whose owners may read a parent's discovery. The owners of further ones need
@@ -21,10 +21,15 @@ const CHILDREN_ASKED_MAX: usize = 64;
 const NAMED_MAX: usize = 3;
 
 /// A deleted logical cluster with orphans. Every region serves its Workspaces, and the discovery that clients need for them.
+/// A restore can bring an orphan back after the tombstone of its parent is forgotten.
 pub fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option<ClusterLocation> {
     let is_served =
         is_document(request) || matches!(&request.kind, RequestKind::Resource(path) if super::is_projected(path));
-    let has_orphans = state.tree().children(&id).next().is_some_and(|(_, child)| state.tree().is_orphan(child));
+    // A creation waits for a parent that is not known: its row may be on the way.
+    let creates =
+        matches!(&request.kind, RequestKind::Resource(path) if path.verb == Verb::Create && path.name.is_none());
+    let is_gone = state.tree().get(&id).map_or(!creates, |node| node.row.deleted);
+    let has_orphans = is_gone && state.tree().children(&id).next().is_some();
     (is_served && has_orphans && request.service().is_empty())
         .then(|| ClusterLocation { cluster: id, group: state.group().clone() })
 }
@@ -49,8 +54,8 @@ pub async fn is_by_owner(services: &Services, parent: &ClusterId, request: &Requ
 /// Whether the workspace of this name is an orphan whose own roles let the user delete its LogicalCluster.
 pub(super) async fn owns(services: &Services, (parent, name): (&ClusterId, &str), user: &User) -> bool {
     let state = services.federation.local().read_local();
-    let is_orphan = |id: &&ClusterId| state.tree().is_orphan(id) || state.is_content_lost(parent);
-    let Some(id) = state.tree().child(parent, name).filter(is_orphan) else { return false };
+    let has_no_roles = !state.tree().is_live(parent) || state.is_content_lost(parent);
+    let Some(id) = state.tree().child(parent, name).filter(|_| has_no_roles) else { return false };
     let delete = Action::new("delete", "core.kcp.io", "logicalclusters", LOGICAL_CLUSTER_NAME);
     services.policies.decide(id, user, |rights: &Rights<'_>| rights.expect(&delete)).await.is_ok()
 }

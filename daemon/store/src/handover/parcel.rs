@@ -41,10 +41,8 @@ impl State {
 
 impl Steps<'_> {
     /// Stops serving a logical cluster, and names its heir.
-    pub(super) fn leave(&mut self, id: &ClusterId, heir: &GroupId) -> Result<(), Refusal> {
-        let row = self.row_at_home(id)?;
-        let custody = Custody { heir: Some(heir.clone()), ..row.custody.as_deref().cloned().unwrap_or_default() };
-        self.pack(Row { version: row.version.saturating_add(1), custody: Some(Arc::new(custody)), ..row })
+    pub(crate) fn leave(&mut self, id: &ClusterId, heir: &GroupId) -> Result<(), Refusal> {
+        self.pack(with_heir(self.row_at_home(id)?, heir))
     }
 
     /// The row of a logical cluster at home here. `root` has none before its first move.
@@ -136,7 +134,7 @@ impl Steps<'_> {
     }
 
     /// Writes a row of this group that counts from now on, and serves its logical cluster if the row says so.
-    pub(super) fn own(&mut self, row: Row) -> Result<(), Refusal> {
+    pub(crate) fn own(&mut self, row: Row) -> Result<(), Refusal> {
         row.encode().map_err(|error| Refusal::Malformed { why: error.to_string() })?;
         let id = row.id.clone();
         if !row.deleted && row.heir().is_none() {
@@ -165,6 +163,12 @@ impl Steps<'_> {
         }
         Ok(())
     }
+}
+
+/// The next version of a row, which names an heir.
+pub(crate) fn with_heir(row: Row, heir: &GroupId) -> Row {
+    let custody = Custody { heir: Some(heir.clone()), ..row.custody.as_deref().cloned().unwrap_or_default() };
+    Row { version: row.version.saturating_add(1), custody: Some(Arc::new(custody)), ..row }
 }
 
 /// The largest encoding of the row that a parcel's target writes. It has one more former home, and must fit, too.

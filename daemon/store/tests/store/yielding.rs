@@ -2,6 +2,7 @@
 
 use hanse_store::machine::Machine;
 use hanse_store::txn::{Operation, Txn};
+use hanse_store::yielding::Owners;
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 
 use crate::restored::{NOW_MS, copy, parts, revived};
@@ -15,7 +16,7 @@ fn compare(restored: &mut Machine, other: &mut Machine) {
     for part in parts {
         commit(restored, Operation::Learn(part));
     }
-    for yielding in restored.state().yieldings(&copy(other, restored), true) {
+    for yielding in restored.state().yieldings(&copy(other, restored), Some(&Owners::new())) {
         commit(restored, Operation::Yield(yielding));
     }
     commit(restored, Operation::Learn(last));
@@ -57,7 +58,7 @@ fn a_deleted_workspace_comes_back_behind_the_one_that_has_its_name_in_another_re
     compare(&mut eu, &mut us);
     assert_eq!(holder(&us, "root:shop").as_deref(), Some("new"));
     assert_eq!(holder(&us, "root:shop-old").as_deref(), Some("old"));
-    assert!(eu.state().yieldings(&copy(&us, &eu), true).is_empty());
+    assert!(eu.state().yieldings(&copy(&us, &eu), Some(&Owners::new())).is_empty());
 }
 
 #[test]
@@ -72,6 +73,52 @@ fn a_workspace_that_has_come_back_stays_behind_its_successor_when_that_one_is_lo
 
     compare(&mut revived("us", &without_successor, NOW_MS + 60_000), &mut eu);
     assert_eq!(holder(&eu, "root:shop").as_deref(), Some("new"));
+}
+
+#[test]
+fn a_lost_successor_keeps_its_name_although_its_region_first_hears_of_the_workspace_that_has_come_back() {
+    let (mut eu, mut us, backup) = with_shop();
+    let without_successor = snapshot(&us);
+    delete(&mut eu, "old");
+    deliver(&eu, &mut us);
+    done(&mut us, txn(vec![create("new", "root", "shop")]));
+    let mut eu = revived("eu", &backup, NOW_MS);
+    compare(&mut eu, &mut us);
+
+    let mut us = revived("us", &without_successor, NOW_MS + 60_000);
+    deliver(&eu, &mut us);
+    compare(&mut us, &mut eu);
+    assert_eq!(holder(&eu, "root:shop").as_deref(), Some("new"));
+}
+
+#[test]
+fn a_lost_workspace_keeps_its_name_against_the_loser_of_a_conflict() {
+    let (mut eu, mut us) = (raised("eu"), raised("us"));
+    let backup = snapshot(&eu);
+    done(&mut eu, txn(vec![create("winner", "root", "shop")]));
+    done(&mut us, txn(vec![create("loser", "root", "shop")]));
+    deliver(&eu, &mut us);
+    assert_eq!(holder(&us, "root:shop").as_deref(), Some("winner"));
+
+    let mut eu = revived("eu", &backup, NOW_MS);
+    deliver(&us, &mut eu);
+    compare(&mut eu, &mut us);
+    assert_eq!(holder(&us, "root:shop").as_deref(), Some("winner"));
+}
+
+#[test]
+fn a_lost_successor_that_only_the_second_copy_has_keeps_its_name() {
+    let (mut eu, mut us, backup) = with_shop();
+    let mut ap = raised("ap");
+    delete(&mut eu, "old");
+    deliver(&eu, &mut us);
+    done(&mut eu, txn(vec![create("new", "root", "shop")]));
+    deliver(&eu, &mut ap);
+
+    let mut eu = revived("eu", &backup, NOW_MS);
+    compare(&mut eu, &mut us);
+    compare(&mut eu, &mut ap);
+    assert_eq!(holder(&ap, "root:shop").as_deref(), Some("new"));
 }
 
 #[test]
@@ -120,5 +167,5 @@ fn a_late_copy_undoes_nothing_that_the_new_lineage_has_done() {
 fn only_a_newer_copy_without_the_row_shows_a_deletion() {
     let eu = revived("eu", &with_shop().2, NOW_MS);
     let empty = Documents::new(group("eu"), ROWS_PER_DOCUMENT_MAX);
-    assert_eq!([false, true].map(|is_newer| eu.state().yieldings(&empty, is_newer).len()), [0, 1]);
+    assert_eq!([None, Some(&Owners::new())].map(|newer| eu.state().yieldings(&empty, newer).len()), [0, 1]);
 }

@@ -4,8 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hanse_base::id::GroupId;
+use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::net::BoxFuture;
+use hanse_store::yielding::Owners;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -16,7 +17,7 @@ use hanse_api_publication::revoked_name::Subject;
 use hanse_api_revocation::everywhere::{self, Holdings, RevokedNameKeeper};
 use hanse_api_revocation::journal::JournalKeeper;
 use hanse_api_revocation::review::{self, Finding, Review};
-use hanse_api_revocation::{RevocationError, comparison};
+use hanse_api_revocation::{RevocationError, comparison, witness};
 
 /// The longest wait of a request from a region that this one has not been compared with, and its polling interval. The
 /// end of a comparison is no event.
@@ -60,6 +61,15 @@ impl Api {
     /// Compares a new lineage with another region's copy of it: see [`comparison::compare`].
     pub fn compare_with<'a>(&'a self, witness: &'a GroupId) -> BoxFuture<'a, Result<bool, RevocationError>> {
         Box::pin(comparison::compare(&self.services, witness))
+    }
+
+    /// The owners of some workspaces in another region's tree.
+    pub fn owners_at<'a>(
+        &'a self,
+        witness: &'a GroupId,
+        ids: &'a [ClusterId],
+    ) -> BoxFuture<'a, Result<Owners, RevocationError>> {
+        Box::pin(witness::owners(&self.services, witness, ids))
     }
 
     /// Adds findings to the review of this lineage.

@@ -1,99 +1,134 @@
-//! A backup from any stage of a move is restored after the workspace was deleted, and all regions have forgotten it.
+//! A backup from any stage of a move is restored after the workspace was deleted, and some or all homes have forgotten it.
 
 use hanse_store::handover::Step;
+use hanse_store::machine::Machine;
 use hanse_store::transit::Phase;
 use hanse_store::txn::{Operation, Txn};
+use hanse_store::yielding::{Owners, Yielding};
 
 use super::{AP, DROPPED, EU, LEFT, NAMES, OFFERED, OPENED, OVER, RECEIVED, Regions, US};
-use crate::restored::{NOW_MS, copy, learn, revived};
+use crate::restored::{NOW_MS, copy, parts, revived};
 use crate::rig::{create, done, id, snapshot, txn, update};
 
 impl Regions {
-    /// Deletes the workspace at its new home, gives its name to another one, and forgets its rows.
-    fn replace_and_forget(&mut self) {
-        let (shop, version) = (id("shop"), self.state(AP).tree().get(&id("shop")).unwrap().row.version);
-        let content = Vec::from_iter(self.state(AP).cluster_content(&shop, None).cloned().map(Operation::Delete));
+    /// Deletes the workspace at its last home, and gives its name to another one. The former homes then forget their rows,
+    /// and the last one, too, if `is_forgotten`.
+    fn replace(&mut self, is_forgotten: bool) {
+        let (shop, home) = (id("shop"), self.serving()[0]);
+        let version = self.state(home).tree().get(&shop).unwrap().row.version;
+        let content = Vec::from_iter(self.state(home).cluster_content(&shop, None).cloned().map(Operation::Delete));
         let finish = Operation::FinishWorkspace { id: shop.clone() };
-        done(&mut self.all[AP], txn([vec![update("shop", version, "", true)], content, vec![finish]].concat()));
+        done(&mut self.all[home], txn([vec![update("shop", version, "", true)], content, vec![finish]].concat()));
         self.exchange();
         done(&mut self.all[EU], txn(vec![create("successor", "root", "shop")]));
-        for at in [US, AP] {
+        for at in (0..3).filter(|at| *at != home).chain(is_forgotten.then_some(home)) {
             self.exchange();
             done(&mut self.all[at], txn(vec![Operation::ForgetTombstones(vec![shop.clone()])]));
         }
         self.exchange();
-        assert!(self.state(EU).tree().get(&shop).is_none());
+        assert_eq!(self.state(EU).tree().get(&shop).is_none(), is_forgotten);
     }
 
-    /// Restores a group that reaches only `eu`, and shows `eu` its rows.
-    fn restore_beside_eu(&mut self, at: usize, backup: &[u8]) {
+    /// What a restored group must yield to the newer copy of another.
+    fn yieldings(&self, at: usize, witness: usize) -> Vec<Yielding> {
+        let copy = copy(&self.all[witness], &self.all[at]);
+        let owners = self.state(witness).owners(self.state(at).absent_from(&copy).into_iter().map(|(id, _)| id));
+        self.state(at).yieldings(&copy, Some(&owners))
+    }
+
+    /// Restores a group that reaches only one other, and shows that one its rows.
+    fn restore_beside(&mut self, at: usize, witness: usize, backup: &[u8]) {
         self.all[at] = revived(NAMES[at], backup, NOW_MS);
-        let [restored, eu] = self.all.get_disjoint_mut([at, EU]).unwrap();
-        let copy = copy(eu, restored);
-        learn(restored, eu);
-        for yielding in restored.state().yieldings(&copy, true) {
-            done(restored, Txn { time_ms: NOW_MS, ..txn(vec![Operation::Yield(yielding)]) });
+        let commit = |machine: &mut Machine, operation| done(machine, Txn { time_ms: NOW_MS, ..txn(vec![operation]) });
+        for part in parts(&self.all[witness], &self.all[at]) {
+            commit(&mut self.all[at], Operation::Learn(part));
         }
-        assert_eq!(restored.state().yieldings(&copy, true), []);
-        self.deliver(at, EU);
-        assert_eq!(self.state(EU).resolve("root:shop"), Some(id("successor")));
+        for yielding in self.yieldings(at, witness) {
+            commit(&mut self.all[at], Operation::Yield(yielding));
+        }
+        // A departure can be repeated. A claim must not: each one would be a finding.
+        assert!(self.yieldings(at, witness).iter().all(|again| matches!(again, Yielding::Depart(..))));
+        self.deliver(at, witness);
+        assert_eq!(self.state(witness).resolve("root:shop"), Some(id("successor")));
     }
 
-    /// Restores the backup that a group has taken at a stage, when the source has or has not seen the target's row.
-    fn restored_from(at: usize, stage: usize, is_informed: bool) -> Self {
+    /// The groups after the move, and the backup that one of them has taken at a stage. If `is_informed`, it has seen all rows.
+    fn with_backup(at: usize, stage: usize, is_informed: bool) -> (Self, Vec<u8>) {
         let mut regions = Self::at(stage);
         if is_informed {
             regions.exchange();
         }
         let backup = snapshot(&regions.all[at]);
         regions.run(stage..OVER);
-        regions.replace_and_forget();
-        regions.restore_beside_eu(at, &backup);
-        regions
+        (regions, backup)
     }
 
-    fn assert_successor_holds_the_name(&mut self, is_back: bool) {
+    /// All groups have one tree, in which the successor has the name. Returns whether the old workspace is deleted there.
+    fn agreed_deletion(&mut self) -> Option<bool> {
         self.exchange();
         for at in 0..3 {
             assert_eq!(self.state(at).resolve("root:shop"), Some(id("successor")));
-            assert_eq!(self.state(at).tree().get(&id("shop")).is_some(), is_back);
-            assert_eq!(self.state(at).tree_digest(), self.state(EU).tree_digest());
+            assert_eq!(self.state(at).tree_digest(), self.state(EU).tree_digest(), "{}", NAMES[at]);
+            assert_eq!(self.state(at).ignored_rows().next(), None, "{}", NAMES[at]);
         }
+        self.state(EU).tree().get(&id("shop")).map(|node| node.row.deleted)
     }
 }
 
 #[test]
 fn a_former_home_that_has_seen_the_arrival_forgets_the_workspace_again() {
     for (stage, phase) in [(OPENED, Some(Phase::Kept)), (DROPPED, Some(Phase::Discarding)), (OVER, None)] {
-        let mut regions = Regions::restored_from(US, stage, true);
-        regions.assert_successor_holds_the_name(false);
-        assert_eq!(regions.phase(US), phase);
+        let (mut regions, backup) = Regions::with_backup(US, stage, true);
+        regions.replace(true);
+        regions.restore_beside(US, EU, &backup);
+        assert_eq!((regions.agreed_deletion(), regions.phase(US)), (None, phase));
     }
 }
 
 #[test]
 fn a_workspace_that_comes_back_on_its_way_arrives_behind_its_successor() {
-    for (at, stage, goes_on_from) in
-        [(US, OFFERED, OFFERED), (US, LEFT, LEFT), (US, OPENED, LEFT), (AP, RECEIVED, RECEIVED)]
-    {
-        let mut regions = Regions::restored_from(at, stage, false);
+    for (at, stage, next) in [(US, OFFERED, OFFERED), (US, LEFT, LEFT), (US, OPENED, LEFT), (AP, RECEIVED, RECEIVED)] {
+        let (mut regions, backup) = Regions::with_backup(at, stage, false);
+        regions.replace(true);
+        regions.restore_beside(at, EU, &backup);
         regions.exchange();
-        if goes_on_from == LEFT {
+        if next == LEFT {
             regions.take(AP, Step::Expect(regions.state(US).revision()));
         }
-        regions.run(goes_on_from..OPENED);
-        regions.assert_successor_holds_the_name(true);
+        regions.run(next..OPENED);
+        assert_eq!(regions.agreed_deletion(), Some(false));
         assert_eq!((regions.serving(), regions.read(AP)), (vec![AP], Some("first".to_owned())));
     }
 }
 
 #[test]
-fn a_departure_stays_while_its_workspace_lives_and_against_an_older_copy() {
-    let mut regions = Regions::at(OVER);
-    regions.exchange();
-    let restored = revived("us", &snapshot(&regions.all[US]), NOW_MS);
-    assert_eq!(restored.state().yieldings(&copy(&regions.all[EU], &restored), true), []);
+fn a_workspace_stays_deleted_everywhere_while_its_last_home_has_the_tombstone() {
+    for (at, last) in [(US, AP), (US, EU), (AP, EU), (AP, US)] {
+        let witnesses = (0..3).filter(|witness| *witness != at);
+        for (stage, witness) in witnesses.flat_map(|witness| (0..=OVER).map(move |stage| (stage, witness))) {
+            let (mut regions, backup) = Regions::with_backup(at, stage, false);
+            if last != AP {
+                regions.move_to(last);
+            }
+            regions.replace(false);
+            regions.restore_beside(at, witness, &backup);
+            assert_eq!((regions.agreed_deletion(), regions.serving()), (Some(true), vec![]), "{at} {last} {stage}");
+        }
+    }
+}
 
-    regions.replace_and_forget();
-    assert_eq!(restored.state().yieldings(&copy(&regions.all[EU], &restored), false), []);
+#[test]
+fn nothing_yields_while_the_workspace_lives_or_to_an_older_copy() {
+    for (at, stage) in [(US, OVER), (US, LEFT), (AP, RECEIVED)] {
+        let mut regions = Regions::at(stage);
+        regions.exchange();
+        regions.all[at] = revived(NAMES[at], &snapshot(&regions.all[at]), NOW_MS);
+        assert_eq!(regions.yieldings(at, EU), []);
+    }
+
+    let (mut regions, backup) = Regions::with_backup(US, OVER, true);
+    regions.replace(true);
+    let restored = revived("us", &backup, NOW_MS);
+    let copy = copy(&regions.all[EU], &restored);
+    assert_eq!([None, Some(&Owners::new())].map(|newer| restored.state().yieldings(&copy, newer).len()), [0, 1]);
 }
