@@ -99,7 +99,7 @@ impl Response {
 
     fn limit(&self) -> String {
         self.review.copied_at.as_ref().map_or_else(String::new, |time| {
-            format!("the newest copy in another region was of {time}: if the region served later, repeat the revocations of that time\n")
+            format!("the newest copy in another region was of {time}: if anybody has revoked access after that time, repeat it\n")
         })
     }
 }

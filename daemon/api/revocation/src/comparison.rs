@@ -8,11 +8,17 @@ mod objects;
 mod people_copy;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use futures_util::{StreamExt, stream};
 use hanse_base::id::{ClusterId, GroupId};
 use hanse_base::mutant::Mutant;
+use hanse_store::key::Key;
+use hanse_store::object::Object;
+use hanse_store::published::CLUSTER_ROLES;
 use hanse_store::record;
 use hanse_store::state::State;
+use hanse_store::txn::Operation;
 use serde::de::DeserializeOwned;
 use tokio::task::yield_now;
 
@@ -20,15 +26,20 @@ use self::objects::Comparer;
 use crate::error::{RevocationError, commit};
 use crate::everywhere;
 use crate::journal::{self, Entry, Header};
+use crate::narrowing::WithdrawnRules;
 use crate::review::{self, Compared, Finding};
 use crate::witness::{self, CLUSTERS_MAX, Summary};
 use hanse_api_authz::policy::SHARED;
 use hanse_api_context::services::Services;
+use hanse_api_kinds::stored_object;
+use hanse_api_publication::excerpt::scope;
 use hanse_api_publication::removal::{self, Removal};
 use hanse_api_publication::{message, revoked_name};
 
 /// The most pages of one kind of record that are fetched. A page has a thousand.
 const RECORD_PAGES_MAX: usize = 200;
+/// The most aggregated roles that are written at a time.
+const COMMITS_MAX: usize = 32;
 
 /// Compares this region with the copy that `witness` has. Returns whether that copy is newer than the state that this
 /// lineage began from.
@@ -101,10 +112,36 @@ async fn compare_clusters(services: &Services, witness: &GroupId, summary: &Summ
         for (id, copy) in batch.iter().zip(copies.clusters) {
             comparer.cluster(id, copy, entries.get(id).map_or(&[], Vec::as_slice));
         }
-        for (preconditions, operations) in comparer.into_transactions() {
+        let (transactions, withdrawn) = comparer.into_results();
+        for (preconditions, operations) in transactions {
             commit(services, preconditions, operations).await?;
         }
+        narrow_aggregated_roles(services, &withdrawn).await?;
         yield_now().await;
+    }
+    Ok(())
+}
+
+async fn narrow_aggregated_roles(services: &Services, withdrawn: &WithdrawnRules) -> Result<(), RevocationError> {
+    let state = services.federation.local().read_linearizable().await?;
+    let narrowed = |cluster| {
+        let roles = scope(CLUSTER_ROLES, Some(cluster));
+        let write = |(key, role): (&Key, &Arc<Object>)| {
+            let draft = stored_object::draft(&withdrawn.taken_from(key, &role.bytes())?).ok()?;
+            Some((record::unchanged(&state, key), Operation::Put(key.clone(), draft)))
+        };
+        Vec::from_iter(state.list(&roles, None).filter_map(write))
+    };
+    let writes = Vec::from_iter(withdrawn.clusters().flat_map(narrowed));
+
+    let mut commits = stream::iter(writes)
+        .map(|(unchanged, put)| commit(services, vec![unchanged], vec![put]))
+        .buffer_unordered(COMMITS_MAX);
+    while let Some(result) = commits.next().await {
+        // A role that has changed meanwhile was written by the controller.
+        if !matches!(result, Err(RevocationError::Refused(_))) {
+            result?;
+        }
     }
     Ok(())
 }
@@ -144,7 +181,8 @@ async fn list_removed_regions(
     let regions = services.federation.regions().into_iter().filter(|region| !region.local);
     let forgotten = regions.filter(|region| summary.removed_regions.contains(&region.region)).map(|region| {
         let name = region.region;
-        Finding::undecided(None, witness, format!("region {name} was removed: type `hanse region remove {name}` again"))
+        let text = format!("region {name} was removed: type `hanse region remove {name} --force` again");
+        Finding::undecided(None, witness, text)
     });
     review::add(services, forgotten.collect()).await
 }

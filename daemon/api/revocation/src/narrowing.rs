@@ -5,6 +5,7 @@ mod credentials;
 mod fields;
 mod rbac;
 mod roles;
+mod withdrawn;
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,8 @@ use serde_json::Value;
 pub(crate) use self::credentials::renewed;
 pub(crate) use self::fields::{access_fields, aggregation_rules};
 pub(crate) use self::rbac::{default_of, without_subjects};
-pub(crate) use self::roles::{AGGREGATIONS, concerns_aggregation, has_other_aggregation, may_lose_later};
+pub(crate) use self::roles::{AGGREGATIONS, concerns_aggregation, has_other_aggregation, is_shut_out, may_lose_later};
+pub(crate) use self::withdrawn::WithdrawnRules;
 use hanse_api_authz::platform;
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES};
 use hanse_api_kinds::logical_cluster::{self, INACTIVE, LOGICAL_CLUSTERS};

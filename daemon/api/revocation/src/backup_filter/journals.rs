@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::Taken;
 use crate::holdings::written_ms;
 use crate::journal::{self, Entry, Header, Version};
-use crate::narrowing::{Change, Narrowing, named, narrow, renewed};
+use crate::narrowing::{Change, Narrowing, WithdrawnRules, named, narrow, renewed};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy;
 
@@ -29,6 +29,7 @@ pub(super) struct Journals {
     entries: BTreeMap<Key, Vec<(Entry, bool)>>,
     /// The objects of the backup that have lost something since.
     findings: BTreeMap<Key, Finding>,
+    withdrawn: WithdrawnRules,
     /// The regions whose journals, as this region has them, may lack revocations since the backup.
     incomplete: BTreeSet<GroupId>,
 }
@@ -67,12 +68,14 @@ impl Journals {
     pub(super) fn note(&mut self, key: &Key, bytes: &[u8]) {
         if let Some((_, finding)) = self.narrowed(key, bytes).filter(|(_, finding)| !finding.descriptions.is_empty()) {
             self.findings.insert(key.clone(), finding);
+            self.withdrawn.add(key, &parsed(bytes).unwrap_or_default());
         }
     }
 
     /// Limits it to the workspaces that keep their ids. A copy has new uids and tokens, and shows all that the backup has.
     pub(super) fn keep(&mut self, kept: &BTreeSet<ClusterId>) {
         self.findings.retain(|key, _| kept.contains(key.cluster_str()));
+        self.withdrawn.keep(kept);
         self.incomplete.retain(|_| !kept.is_empty());
     }
 
@@ -83,11 +86,13 @@ impl Journals {
 
     /// What to store for an object that was examined; `None` if it is left out.
     pub(super) fn apply<'a>(&self, key: &Key, bytes: Cow<'a, [u8]>) -> Option<Cow<'a, [u8]>> {
-        match self.findings.get(key).and_then(|_| self.narrowed(key, &bytes)) {
-            None => Some(bytes),
-            Some((_, Finding { is_left_out: true, .. })) => None,
-            Some((object, _)) => Some(object.to_string().into_bytes().into()),
-        }
+        let encoded = |object: Value| Cow::Owned(object.to_string().into_bytes());
+        let bytes = match self.findings.get(key).and_then(|_| self.narrowed(key, &bytes)) {
+            None => bytes,
+            Some((_, Finding { is_left_out: true, .. })) => return None,
+            Some((object, _)) => encoded(object),
+        };
+        Some(self.withdrawn.taken_from(key, &bytes).map_or(bytes, encoded))
     }
 
     /// One line for each finding, and for each incomplete journal. `path_of` gives the path that a workspace of the backup gets.

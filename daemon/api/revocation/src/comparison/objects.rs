@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use crate::holdings::Writes;
 use crate::journal::{Entry, PUBLISHED, Version};
 use crate::lost_people;
-use crate::narrowing::{Change, Narrowing, named, narrow, narrow_in_force, renewed};
+use crate::narrowing::{Change, Narrowing, WithdrawnRules, named, narrow, narrow_in_force, renewed};
 use crate::review::{self, Finding};
 use crate::witness::{COPIED, ClusterCopy, Summary};
 use hanse_api_context::services::Services;
@@ -50,6 +50,7 @@ pub(super) struct Comparer<'a> {
     gaps: &'a [(Revision, Revision)],
     /// The findings that the review still has room for.
     room: u64,
+    withdrawn: WithdrawnRules,
     transactions: Vec<Writes>,
     /// The size of the last transaction.
     bytes: usize,
@@ -71,13 +72,14 @@ impl<'a> Comparer<'a> {
             seen: copy.revision?,
             gaps: copy.header.as_ref().map_or(&[], |header| &header.gaps),
             room: review::room(state),
+            withdrawn: WithdrawnRules::default(),
             transactions: Vec::new(),
             bytes: 0,
         })
     }
 
-    pub(super) fn into_transactions(self) -> Vec<Writes> {
-        self.transactions
+    pub(super) fn into_results(self) -> (Vec<Writes>, WithdrawnRules) {
+        (self.transactions, self.withdrawn)
     }
 
     /// Compares one logical cluster. An entry of the journal has more of its object than the copy has, unless the
@@ -165,13 +167,14 @@ impl<'a> Comparer<'a> {
             (Later::Copy, Change::Delete) => Some(vec![delete]),
             (Later::Copy, Change::Replace(object)) => self.draft(key, object).map(|draft| vec![put(draft)]),
             (Later::Copy, Change::Renew) => {
-                own.and_then(|own| self.draft(key, renewed(own, seen))).map(|draft| vec![delete, put(draft)])
+                own.clone().and_then(|own| self.draft(key, renewed(own, seen))).map(|draft| vec![delete, put(draft)])
             }
         };
 
         let (workspace, text) = (Some(key.cluster()), format!("{} {description}", named(key)));
         match operations {
             Some(operations) => {
+                self.withdrawn.add(key, &own.unwrap_or_default());
                 let writes = (vec![record::unchanged(self.state, key)], operations);
                 self.list(Finding::decided(workspace, self.witness, text), writes);
             }

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use super::{Entry, Version, entry_key, is_small, records, stored_entry};
 use crate::narrowing::{
-    AGGREGATIONS, SECRETS, access_fields, aggregation_rules, concerns_aggregation, has_other_aggregation,
+    AGGREGATIONS, SECRETS, access_fields, aggregation_rules, concerns_aggregation, has_other_aggregation, is_shut_out,
     may_lose_later, narrow_in_force,
 };
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES, SHARED};
@@ -83,12 +83,32 @@ impl Update<'_> {
 
     /// Gives a ClusterRole its [`AGGREGATIONS`], if an entry may need them. Returns false if they are too many.
     fn add_aggregations(&mut self, event: &Event, older: Option<&Value>, role: &mut Value, has_entry: bool) -> bool {
-        if older.is_some_and(|older| has_other_aggregation(older, role)) {
+        if let Some(older) = older.filter(|older| has_other_aggregation(older, role)) {
             self.reaggregated.insert(event.key.cluster());
+            self.add_former_members(event, (older, role));
         }
-        if !has_entry && !older.is_some_and(|older| concerns_aggregation(older, role)) {
-            return true;
+        let is_needed = has_entry || older.is_some_and(|older| concerns_aggregation(older, role));
+        !is_needed || self.set_aggregations(event, role)
+    }
+
+    /// Gives an entry to each ClusterRole that a new aggregation rule shuts out. An older version of it may have labels that
+    /// the new rule selects: no entry tells of a change of labels that no rule had read.
+    fn add_former_members(&mut self, event: &Event, versions: (&Value, &Value)) {
+        let roles = scope(CLUSTER_ROLES, Some(&event.key.cluster()));
+        let then = self.state.list_at(&roles, event.revision, None, usize::MAX);
+        for (key, object) in then.unwrap_or_else(|_| objects_at(self.state, &roles, event)) {
+            let Some(entry_key) = entry_key(&key).filter(|_| key != event.key) else { continue };
+            let has_entry = self.changed.contains_key(&entry_key) || self.state.get(&entry_key).is_some();
+            let role = access_fields(&key, &object).filter(|role| !has_entry && is_shut_out(role, versions));
+            let Some(mut role) = role else { continue };
+
+            let fits = self.set_aggregations(event, &mut role);
+            let version = if fits { Version::of(Some(role)) } else { Version::TooLarge };
+            self.changed.insert(entry_key, Entry { key, revision: object.revision(), version, at_ms: self.at_ms });
         }
+    }
+
+    fn set_aggregations(&mut self, event: &Event, role: &mut Value) -> bool {
         let rules = self.aggregations.entry(event.key.cluster()).or_insert_with(|| aggregations_at(self.state, event));
         set_aggregations(role, rules.as_ref())
     }

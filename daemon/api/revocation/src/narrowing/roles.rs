@@ -120,6 +120,13 @@ pub(crate) fn may_lose_later(older: &Value, newer: &Value) -> bool {
         || terms.any(|term| metadata::label(older, &term.key) != metadata::label(newer, &term.key))
 }
 
+/// Whether a role is in the older version of an aggregated role, and not in its newer one.
+pub(crate) fn is_shut_out(role: &Value, (older, newer): (&Value, &Value)) -> bool {
+    let selects =
+        |sum: &Value| selectors(&sum["aggregationRule"]).iter().any(|own| own.matches(metadata::labels(role)));
+    selects(older) && !selects(newer)
+}
+
 /// The rules that both versions have; `None` if the newer one has all of the older one's.
 fn common_rules(older: &Value, newer: &Value) -> Result<Option<Vec<Rule>>, Undecided> {
     within(&Rule::list(&older["rules"]), &Rule::list(&newer["rules"]))

@@ -1,5 +1,7 @@
 //! A region that continues from an older state takes away again what the other regions know to be taken away.
 
+mod aggregation;
+
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -136,20 +138,32 @@ async fn revocations_in_objects_that_no_region_copies_hold_by_the_journal() {
     assert_eq!(rules, json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["configmaps"]}]));
 }
 
-/// Whether each service account of globex comes back from `saved` when a region restores the workspace under its own id,
-/// and what the command prints.
-fn restored_accounts<const N: usize>(region: &Region, saved: &State, names: [&str; N]) -> ([bool; N], Vec<String>) {
+/// What comes back of some objects of globex from `saved` when a region restores the workspace under its own id, and what
+/// the command prints.
+fn restored<const N: usize>(
+    region: &Region,
+    saved: &State,
+    (resource, namespace): (&str, &str),
+    names: [&str; N],
+) -> ([Option<Value>; N], Vec<String>) {
     let groups = ["eu", "us", "ap"].map(|name| GroupId::new(name).unwrap());
     let taken = Taken { group: saved.group().as_str(), revision: saved.revision(), time_ms: 0 };
     let mut filter = BackupFilter::new(&region.home.read_local(), &groups, taken);
     let id = saved.resolve("root:globex").unwrap();
-    let accounts = names.map(|name| Key::new(SERVICE_ACCOUNTS, &id, "default", name).unwrap());
-    let accounts = accounts.map(|key| (saved.get(&key).unwrap().bytes(), key));
-    for (bytes, key) in &accounts {
+    let keys = names.map(|name| Key::new(resource, &id, namespace, name).unwrap());
+    let objects = keys.map(|key| (saved.get(&key).unwrap().bytes(), key));
+    for (bytes, key) in &objects {
         filter.note(key, bytes);
     }
     filter.keep(&[id].into());
-    (accounts.map(|(bytes, key)| filter.apply(&key, &bytes).is_some()), filter.notes(|_| "globex".to_owned()))
+    let stored = objects.map(|(bytes, key)| Some(serde_json::from_slice(&filter.apply(&key, &bytes)?).unwrap()));
+    (stored, filter.notes(|_| "globex".to_owned()))
+}
+
+/// As [`restored`], whether each service account comes back.
+fn restored_accounts<const N: usize>(region: &Region, saved: &State, names: [&str; N]) -> ([bool; N], Vec<String>) {
+    let (accounts, notes) = restored(region, saved, (SERVICE_ACCOUNTS, "default"), names);
+    (accounts.map(|account| account.is_some()), notes)
 }
 
 /// Backs up the region of globex with two accounts. Then deletes the one named `revoked`, which no journal has recorded yet.
@@ -207,70 +221,6 @@ async fn the_deletion_of_a_namespace_ends_its_accounts_before_any_of_them_is_del
     }
 }
 
-#[tokio::test]
-async fn a_role_whose_rules_an_aggregation_has_replaced_does_not_get_them_back() {
-    let all = world().await;
-    let (us, path) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles/reader"));
-    us.grant(GLOBEX, "bob", ACCESS).await;
-    us.grant_role(GLOBEX, "bob", &role("reader", "list", "", "secrets configmaps")).await;
-    let saved = backup(us);
-
-    let rule = json!({"clusterRoleSelectors": [{"matchLabels": {"example.com/reads": "yes"}}]});
-    us.merge(&path, &json!({"aggregationRule": rule})).await.expect(200);
-    spread(&all).await;
-    // As the controller does.
-    us.merge(&path, &role("reader", "list", "", "configmaps")).await.expect(200);
-    spread(&all).await;
-    restore(us, &saved);
-    compare_with_all(&all, 1).await;
-    assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
-}
-
-#[tokio::test]
-async fn a_role_with_a_new_label_leaves_an_aggregation_whose_rule_becomes_stricter_later() {
-    let all = world().await;
-    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
-    let sum = |tiers: &[&str]| {
-        let selector = json!({"matchExpressions": [{"key": "tier", "operator": "In", "values": tiers}]});
-        json!({"metadata": {"name": "sum"}, "aggregationRule": {"clusterRoleSelectors": [selector]}})
-    };
-    let part = |tier: &str| json!({"metadata": {"name": "part", "labels": {"tier": tier}}});
-    us.post(&roles, &sum(&["a", "b"])).await.expect(201);
-    us.post(&roles, &part("a")).await.expect(201);
-    let saved = backup(us);
-
-    for (name, patch) in [("part", part("b")), ("sum", sum(&["a"]))] {
-        us.merge(&format!("{roles}/{name}"), &patch).await.expect(200);
-        spread(&all).await;
-    }
-    restore(us, &saved);
-    compare_with_all(&all, 1).await;
-    let expected =
-        ["ClusterRole part lost the label tier=a", "ClusterRole sum got the narrower aggregation rule `tier in (a)`"];
-    assert_eq!(texts(&review(us).await.repeated), expected);
-}
-
-#[tokio::test]
-async fn an_aggregated_role_that_was_created_again_with_less_is_listed() {
-    let all = world().await;
-    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
-    let sum = |resources| {
-        let mut sum = role("sum", "list", "", resources);
-        sum["aggregationRule"] = json!({"clusterRoleSelectors": [{"matchLabels": {"example.com/reads": "yes"}}]});
-        sum
-    };
-    us.post(&roles, &sum("secrets configmaps")).await.expect(201);
-    let saved = backup(us);
-
-    us.delete(&format!("{roles}/sum")).await.expect(200);
-    us.post(&roles, &sum("configmaps")).await.expect(201);
-    spread(&all).await;
-    restore(us, &saved);
-    compare_with_all(&all, 1).await;
-    let expected = "ClusterRole sum was created again, and aggregates fewer permissions";
-    assert_eq!(texts(&review(us).await.undecided), [expected]);
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_revocation_holds_although_its_workspace_moves_before_it_is_recorded() {
     let all = world().await;
@@ -320,26 +270,6 @@ async fn a_secret_comes_back_without_the_tokens_that_were_bound_to_it() {
         let found = review(us).await;
         assert_eq!((found.repeated.len(), texts(&found.undecided)), (1, vec![]));
     }
-}
-
-#[tokio::test]
-async fn a_role_that_has_left_an_aggregation_stays_out_and_keeps_its_other_labels() {
-    let all = world().await;
-    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
-    let selectors = json!([{"matchLabels": {"example.com/monitoring": "yes"}}]);
-    let sum = json!({"metadata": {"name": "monitoring"}, "aggregationRule": {"clusterRoleSelectors": selectors}});
-    us.post(&roles, &sum).await.expect(201);
-    let mut part = role("part", "list", "", "secrets");
-    part["metadata"]["labels"] = json!({"example.com/monitoring": "yes", "version": "1"});
-    us.post(&roles, &part).await.expect(201);
-    let saved = backup(us);
-
-    let relabelled = json!({"metadata": {"labels": {"example.com/monitoring": null, "version": "2"}}});
-    us.merge(&format!("{roles}/part"), &relabelled).await.expect(200);
-    spread(&all).await;
-    restore(us, &saved);
-    compare_with_all(&all, 1).await;
-    assert_eq!(us.get(&format!("{roles}/part")).await.expect(200)["metadata"]["labels"], json!({"version": "1"}));
 }
 
 #[tokio::test]
