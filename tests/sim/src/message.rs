@@ -3,9 +3,10 @@
 use std::fmt;
 
 use bytes::Bytes;
-use hanse_base::id::Revision;
+use hanse_base::id::{ClusterId, Revision};
 use hanse_store::home::HomeError;
 use hanse_store::key::Key;
+use hanse_store::state::State;
 use hanse_store::txn::{Outcome, Txn};
 use hanse_sync::stream_kind::StreamKind;
 
@@ -84,6 +85,18 @@ pub struct Forest {
     pub format: u8,
     /// Each workspace: its logical cluster, its parent if it has one, its name, and whether it is deleted.
     pub nodes: Vec<(String, Option<String>, String, bool)>,
+}
+
+impl Forest {
+    /// The tree of a state.
+    #[must_use]
+    pub fn of(state: &State) -> Self {
+        let text = |id: &ClusterId| id.as_str().to_owned();
+        let nodes = state.tree().iter();
+        let nodes =
+            nodes.map(|(id, node)| (text(id), node.parent.as_ref().map(text), node.name.to_string(), node.row.deleted));
+        Self { digest: state.tree_digest(), format: state.format(), nodes: nodes.collect() }
+    }
 }
 
 impl Call {

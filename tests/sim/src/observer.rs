@@ -93,6 +93,11 @@ impl Observer {
         }
     }
 
+    /// Records the removal of a region that has no daemon left.
+    pub fn note_removal(&self, group: &GroupId) {
+        self.seen().owners.removed(group);
+    }
+
     /// Records the takeover of a run.
     pub fn note_takeover(&self, takeover: Takeover) {
         self.seen().takeover = Some(takeover);

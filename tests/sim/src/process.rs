@@ -10,7 +10,7 @@ use bytes::Bytes;
 use hanse_api_http::limits::WorkspaceLimits;
 use hanse_api_http::request_body::RequestBody;
 use hanse_api_server::api::Api;
-use hanse_base::id::{ClusterId, DaemonId, RegionName};
+use hanse_base::id::{DaemonId, RegionName};
 use hanse_base::net::{BoxFuture, Net, NetError};
 use hanse_raft::config::GroupConfig;
 use hanse_raft::error::StartError;
@@ -255,7 +255,7 @@ async fn respond(wire: Wire, here: End, (group, home, api): Daemon, arrived: Arr
         Call::Submit(txn) => Answer::Submitted(home.submit(*txn).await),
         Call::Read(keys) => Answer::Shown(read(&*home, &keys).await),
         Call::Http(http) => serve_http(&api, http).await,
-        Call::Tree => Answer::Tree(Box::new(forest(&home.read_local()))),
+        Call::Tree => Answer::Tree(Box::new(Forest::of(&home.read_local()))),
         Call::Backup => Answer::Backup(home.read_linearizable().await.map(|state| snapshot(&state))),
         Call::Open(_) => return,
     };
@@ -296,14 +296,6 @@ async fn serve_http(api: &Arc<Api>, http: Http) -> Answer {
         }
     }
     Answer::Http { status: head.status.as_u16(), body: bytes.into() }
-}
-
-fn forest(state: &State) -> Forest {
-    let text = |id: &ClusterId| id.as_str().to_owned();
-    let nodes = state.tree().iter();
-    let nodes =
-        nodes.map(|(id, node)| (text(id), node.parent.as_ref().map(text), node.name.to_string(), node.row.deleted));
-    Forest { digest: state.tree_digest(), format: state.format(), nodes: nodes.collect() }
 }
 
 /// The token file: the administrator, and [`crate::tenants::USERS`].

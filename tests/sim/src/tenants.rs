@@ -19,6 +19,7 @@ mod moves;
 mod operator;
 mod people;
 mod probe;
+mod removal;
 mod revival;
 mod standby;
 

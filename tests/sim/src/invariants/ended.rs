@@ -31,11 +31,13 @@ pub enum CredentialKind {
     Invitation,
     /// The rules of a ClusterRole with the [`LABEL`].
     AggregatedRules,
+    /// The first of two selectors in the aggregation rule of a ClusterRole.
+    AggregationSelector,
 }
 
 impl CredentialKind {
     /// All kinds.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Account,
         Self::Namespace,
         Self::BoundToken,
@@ -43,6 +45,7 @@ impl CredentialKind {
         Self::ClusterRoleBinding,
         Self::Invitation,
         Self::AggregatedRules,
+        Self::AggregationSelector,
     ];
 }
 
@@ -75,7 +78,7 @@ impl Credential {
             CredentialKind::RoleBinding => ("rolebindings.rbac.authorization.k8s.io", "default"),
             CredentialKind::ClusterRoleBinding => (CLUSTER_ROLE_BINDINGS, ""),
             CredentialKind::Invitation => (AGENTS, ""),
-            CredentialKind::AggregatedRules => (CLUSTER_ROLES, ""),
+            CredentialKind::AggregatedRules | CredentialKind::AggregationSelector => (CLUSTER_ROLES, ""),
         };
         Some(json_of(&get(resource, namespace, &self.name)?.bytes()))
     }
@@ -90,6 +93,7 @@ impl Credential {
                 object["spec"]["tokenHash"] == INVITATION && object["status"]["tokenHash"] != INVITATION
             }
             CredentialKind::AggregatedRules => object["metadata"]["labels"][LABEL].is_string(),
+            CredentialKind::AggregationSelector => object["aggregationRule"]["clusterRoleSelectors"][1].is_object(),
         }
     }
 }

@@ -5,7 +5,7 @@ use super::{Broken, broken};
 use crate::message::Forest;
 use crate::tenants::model::Model;
 
-/// Checks a region's tree, after all regions have had the time to agree.
+/// Checks a region's tree with all acknowledged writes. That of a new lineage is due when it serves.
 ///
 /// # Errors
 /// A workspace that must hold its place has another.

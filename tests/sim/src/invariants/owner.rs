@@ -41,6 +41,12 @@ impl Owners {
         self.groups.get(group).map(|lineage| &lineage.state)
     }
 
+    /// Whether some workspace has changed its home.
+    #[must_use]
+    pub fn has_moved(&self) -> bool {
+        !self.moved.is_empty()
+    }
+
     fn states(&self) -> impl Iterator<Item = &State> {
         self.groups.values().map(|lineage| &lineage.state)
     }
@@ -52,6 +58,13 @@ impl Owners {
     pub fn begins(&mut self, lineage: &GroupId, state: &State) -> Result<(), Broken> {
         self.groups.insert(state.group().clone(), Lineage { name: lineage.clone(), index: 0, state: state.clone() });
         self.check()
+    }
+
+    /// Records that a group's region was removed, and has no daemon left.
+    pub fn removed(&mut self, group: &GroupId) {
+        if let Some(Lineage { state, .. }) = self.groups.remove(group) {
+            self.moved.retain(|id| state.cluster(id).is_none() && state.home_of(id) != Some(group));
+        }
     }
 
     /// Records an entry that a replica has applied, with its commands and their outcomes.

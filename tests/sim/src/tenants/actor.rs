@@ -51,6 +51,8 @@ pub struct Actor {
     /// Decides about the credentials within workspaces.
     pub(super) credential_dice: Dice,
     pub(super) credentials: Vec<Tracked>,
+    /// Decides about the disasters that need a certain history.
+    pub(super) disaster_dice: Dice,
     /// The last backup of each workspace in a run with moves.
     pub(super) archives: BTreeMap<Id, Backup<Workspace>>,
     /// The time of the last request that may have changed each workspace's place.
@@ -96,6 +98,7 @@ impl Actor {
             people_dice: dice.fork("people"),
             credential_dice: dice.fork("credentials"),
             credentials: Vec::new(),
+            disaster_dice: dice.fork("disasters"),
             dice,
             shared,
             model,
@@ -132,6 +135,8 @@ impl Actor {
             if self.draws_move(80_000) {
                 self.revive().await;
             }
+            self.restore_former_home().await;
+            self.act_on_lost_region().await;
             self.act_on_people().await;
             self.act_on_credentials().await;
             self.try_again().await;
@@ -157,7 +162,10 @@ impl Actor {
             93..95 => self.fill_copies().await.map(|()| "fill the copies"),
             95 => self.empty_copies().await.map(|()| "empty the copies"),
             96..101 => self.back_up().await.map(|()| "back up"),
-            101..103 => self.restore_region().await.map(|()| "restore a region"),
+            101..103 => {
+                let region = self.region();
+                self.restore_region(region).await.map(|()| "restore a region")
+            }
             103..106 => self.restore_workspace(false).await,
             106 => self.lose_region().await.map(|()| "lose a region"),
             107..109 => self.forge_row().await.map(|()| "forge a row"),

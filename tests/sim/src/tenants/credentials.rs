@@ -24,8 +24,10 @@ const IN_FORCE_MAX: usize = 8;
 /// A credential, and what has become of it.
 pub(super) struct Tracked {
     credential: Credential,
-    /// The region that has issued it, and whose journal records its end.
+    /// The home of its workspace until its end, which that region's journal records.
     region: usize,
+    /// Whether another region has issued it.
+    has_moved: bool,
     stage: Stage,
 }
 
@@ -92,13 +94,18 @@ impl Actor {
         self.formats.iter().all(|format| *format >= WITH_REVOCATIONS)
     }
 
-    /// Forgets the credentials that can no longer be ended where they were issued, and the ends that a fault has followed.
+    /// Follows the credentials to new homes. Forgets those that can no longer be ended, and the ends that a fault has followed.
     fn follow_credentials(&mut self) {
         let (now, workspaces) = (self.now(), &self.model.workspaces);
-        let calm_from = self.moment(now).calm_from;
+        let (calm_from, clocks_differ) = (self.moment(now).calm_from, self.shared.notes().clocks_differ);
         self.credentials.retain_mut(|one| match one.stage {
             Stage::InForce => {
-                workspaces.get(&one.credential.workspace).is_some_and(|it| it.region == one.region && !it.is_ordered)
+                let Some(now) = workspaces.get(&one.credential.workspace).filter(|it| !it.is_ordered) else {
+                    return false;
+                };
+                one.has_moved |= std::mem::replace(&mut one.region, now.region) != now.region;
+                // Clocks order a backup and the journal of another region.
+                !(one.has_moved && clocks_differ)
             }
             Stage::Ended(at) => {
                 if now >= at + SPREAD {
@@ -119,7 +126,7 @@ impl Actor {
             let (kind, name) = (*self.credential_dice.pick(&CredentialKind::ALL), self.new_name("credential"));
             let uid = self.issue(one.region, &id, kind, &name).await?;
             let credential = Credential { workspace: id.clone(), kind, name, uid };
-            self.credentials.push(Tracked { credential, region: one.region, stage: Stage::InForce });
+            self.credentials.push(Tracked { credential, region: one.region, has_moved: false, stage: Stage::InForce });
         }
         Some(())
     }
@@ -136,11 +143,16 @@ impl Actor {
                 "regions": [region_name(region).as_str()],
             }}),
             CredentialKind::AggregatedRules => {
-                let rule = json!({"clusterRoleSelectors": [{"matchLabels": {LABEL: name}}]});
-                let sum = json!({"metadata": {"name": format!("sum-of-{name}")}, "aggregationRule": rule});
+                let mut sum = selecting(&[name]);
+                sum["metadata"]["name"] = format!("sum-of-{name}").into();
                 self.done_in(region, "POST", (id, CLUSTER_ROLES), sum).await?;
-                let rules = json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["secrets"]}]);
-                json!({"metadata": {"labels": {LABEL: name}}, "rules": rules})
+                member(name)
+            }
+            CredentialKind::AggregationSelector => {
+                let mut member = member(name);
+                member["metadata"]["name"] = format!("part-of-{name}").into();
+                self.done_in(region, "POST", (id, CLUSTER_ROLES), member).await?;
+                selecting(&[name, "kept"])
             }
         };
         object["metadata"]["name"] = name.into();
@@ -167,12 +179,13 @@ impl Actor {
         let uid = if self.credential_dice.happens(500_000) { self.uid_of(region, &id, &one).await } else { None };
 
         let is_due = |one: &mut Tracked| one.credential.workspace == id && one.stage == Stage::InForce;
-        for Tracked { credential, .. } in Vec::from_iter(self.credentials.extract_if(.., is_due)) {
+        for Tracked { credential, has_moved, .. } in Vec::from_iter(self.credentials.extract_if(.., is_due)) {
             let (method, body, verb) = ending(credential.kind);
             let (sent, rest) = (self.now(), format!("{}/{}", collection(credential.kind), credential.name));
             if self.done_in(region, method, (&id, &rest), body).await.is_some() {
-                self.credentials.push(Tracked { credential, region, stage: Stage::Ended(sent) });
-                self.count(verb);
+                let is_bound_abroad = has_moved && credential.kind == CredentialKind::BoundToken;
+                self.credentials.push(Tracked { credential, region, has_moved, stage: Stage::Ended(sent) });
+                self.count(if is_bound_abroad { "end a bound token after a move" } else { verb });
             }
         }
 
@@ -188,6 +201,18 @@ fn has_journal(state: &State, region: usize) -> bool {
     *state.group() == group || (copy::exists(state, &group) && copy::has_whole_journal(state, &group))
 }
 
+/// A ClusterRole with this value of the [`LABEL`].
+fn member(value: &str) -> Value {
+    let rules = json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["secrets"]}]);
+    json!({"metadata": {"labels": {LABEL: value}}, "rules": rules})
+}
+
+/// A ClusterRole that aggregates the members with these values.
+fn selecting(values: &[&str]) -> Value {
+    let selectors = Vec::from_iter(values.iter().map(|value| json!({"matchLabels": {LABEL: value}})));
+    json!({"aggregationRule": {"clusterRoleSelectors": selectors}})
+}
+
 fn collection(kind: CredentialKind) -> &'static str {
     match kind {
         CredentialKind::Account => ACCOUNTS,
@@ -196,7 +221,7 @@ fn collection(kind: CredentialKind) -> &'static str {
         CredentialKind::RoleBinding => "apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
         CredentialKind::ClusterRoleBinding => "apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
         CredentialKind::Invitation => "apis/mounts.hanse.dev/v1alpha1/clusteragents",
-        CredentialKind::AggregatedRules => CLUSTER_ROLES,
+        CredentialKind::AggregatedRules | CredentialKind::AggregationSelector => CLUSTER_ROLES,
     }
 }
 
@@ -213,5 +238,6 @@ fn ending(kind: CredentialKind) -> (&'static str, Value, &'static str) {
         CredentialKind::AggregatedRules => {
             ("PATCH", json!({"metadata": {"labels": {LABEL: null}}}), "take a role out of an aggregation")
         }
+        CredentialKind::AggregationSelector => ("PATCH", selecting(&["kept"]), "narrow an aggregation rule"),
     }
 }

@@ -11,6 +11,7 @@ use hanse_store::txn::Operation;
 use serde_json::Value;
 
 use crate::client::objects::json_of;
+use crate::invariants::owner::Owners;
 use crate::invariants::{admitted, broken};
 use crate::tenants::Disaster;
 use crate::tenants::actor::{Actor, Backup};
@@ -26,7 +27,8 @@ const NO_ROOM: &str = "had no room";
 impl Actor {
     /// Once in a run. A workspace that has moved must stay somewhere, so a run with moves has no empty start.
     pub(super) async fn lose_root(&mut self) -> Option<&'static str> {
-        let is_possible = self.moves.is_none() && self.standby.is_none() && self.model.root == Root::Intact;
+        let has_moved = self.moves.is_some() || self.observer.owners(Owners::has_moved);
+        let is_possible = !has_moved && self.standby.is_none() && self.model.root == Root::Intact;
         // The model is certain of more if the regions have compared themselves since the last disaster.
         let chance = if self.model.unsettled_since.is_none() { 800_000 } else { 100_000 };
         (is_possible && self.dice.happens(chance)).then_some(())?;

@@ -27,6 +27,8 @@ pub struct Model {
     pub shared_until: Duration,
     /// The time of the last restore, takeover or loss, until the regions have had the time to compare themselves.
     pub unsettled_since: Option<Duration>,
+    /// The regions that have lost their states since then. Their trees may still be old.
+    pub struck: BTreeSet<usize>,
 }
 
 /// The objects of `root`.
@@ -284,6 +286,7 @@ impl Model {
         }
         self.shared_until = until;
         if self.unsettled_since.take().is_some() {
+            self.struck.clear();
             for one in self.workspaces.values_mut() {
                 one.awaits_deactivation = false;
                 one.grants.values_mut().for_each(|grant| grant.awaits_revocation = false);

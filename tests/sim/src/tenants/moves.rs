@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hanse_base::id::ClusterId;
 use serde_json::Value;
 
 use crate::client::moves::order;
@@ -9,7 +10,7 @@ use crate::invariants::broken;
 use crate::tenants::actor::{Actor, Outcome};
 use crate::tenants::model::Workspace;
 use crate::tenants::standby::Standby;
-use crate::world::region_name;
+use crate::world::{group_of, region_name};
 
 /// A move that is asked for again and again ends within this time of the last fault.
 const MOVE_MAX: Duration = Duration::from_secs(45);
@@ -59,6 +60,34 @@ impl Actor {
         }
         let moved = self.model.workspaces.get_mut(&id)?;
         (moved.region, moved.may_move) = (to, false);
+        if self.disaster_dice.happens(500_000) {
+            self.back_up_region(one.region).await;
+        }
+        Some(())
+    }
+
+    /// Restores a region from a backup that tells of the departure of a workspace which all regions have forgotten since.
+    /// The last home is often lost first, so that only a third region can tell of the deletion.
+    pub(super) async fn restore_former_home(&mut self) -> Option<()> {
+        (self.may_change_homes() && self.moment(self.now()).is_calm_since(Duration::ZERO)).then_some(())?;
+        let (former, last) =
+            self.model.workspaces.iter().filter(|(_, one)| one.is_forgotten).find_map(|(id, one)| {
+                let id = ClusterId::new(id).ok()?;
+                let has_left = |region: &usize| {
+                    let custody = self.backups[*region].as_ref().and_then(|backup| backup.state.custody(&id));
+                    *region != one.region && custody.is_some_and(|custody| custody.former.contains(&group_of(*region)))
+                };
+                Some((self.living_regions().into_iter().find(has_left)?, one.region))
+            })?;
+        self.disaster_dice.happens(200_000).then_some(())?;
+
+        let is_lost = last > 0 && self.living_regions().len() == 3 && self.disaster_dice.happens(700_000);
+        if is_lost {
+            self.lose(last).await;
+        }
+        self.restore_region(former).await?;
+        self.backups[former] = None;
+        self.count(if is_lost { "restore a former home without the last one" } else { "restore a former home" });
         Some(())
     }
 }

@@ -18,7 +18,7 @@ use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
 use hanse_tree::row::Row;
 
 use crate::clock::{WALL_START_MS, wall_ms};
-use crate::invariants::{broken, ended, kept};
+use crate::invariants::{broken, ended, kept, named};
 use crate::message::{Answer, Call, Forest};
 use crate::tenants::Disaster;
 use crate::tenants::actor::{Actor, Backup};
@@ -30,13 +30,16 @@ impl Actor {
         let region = self.region();
         // An older backup is often kept, so that more has happened since.
         (self.backups[region].is_none() || self.dice.happens(400_000)).then_some(())?;
+        self.back_up_region(region).await
+    }
+
+    pub(super) async fn back_up_region(&mut self, region: usize) -> Option<()> {
         let state = self.state(region).await.filter(|state| state.membership().roster().is_some())?;
         self.backups[region] = Some(Backup { state, then: self.model.without_witnesses(), taken: self.now() });
         Some(())
     }
 
-    pub(super) async fn restore_region(&mut self) -> Option<()> {
-        let region = self.region();
+    pub(super) async fn restore_region(&mut self, region: usize) -> Option<()> {
         // Its takeover is the disaster of a region with a standby.
         let Backup { state, then, .. } =
             self.backups[region].clone().filter(|_| region > 0 || self.standby.is_none())?;
@@ -45,10 +48,14 @@ impl Actor {
             one.order_is_open |= one.is_ordered && state.format() < format::WITH_ORDERS;
         }
         self.forget_people_of(region, &then.people);
+        let was_calm = self.moment(self.now()).is_calm_since(Duration::ZERO);
         self.strike(Disaster::Restore(region, Box::new(state))).await;
         self.concurrency[region].daemons.truncate(1);
         let now = self.now();
         self.model.restore(region, &then, now);
+        if was_calm && self.disaster_dice.happens(500_000) {
+            self.audit_first_response(region).await;
+        }
         Some(())
     }
 
@@ -56,11 +63,15 @@ impl Actor {
     pub(super) async fn lose_region(&mut self) -> Option<()> {
         (self.living_regions().len() == 3 && self.dice.happens(300_000)).then_some(())?;
         let region = *self.dice.pick(&[1, 2]);
+        self.lose(region).await;
+        Some(())
+    }
+
+    pub(super) async fn lose(&mut self, region: usize) {
         self.forget_people_of(region, &[]);
         self.strike(Disaster::Loss(region)).await;
         let now = self.now();
         self.model.lost_regions.insert(region, now);
-        Some(())
     }
 
     /// Extracts a workspace from a region's backup and restores it under a free path in any region.
@@ -144,23 +155,28 @@ impl Actor {
         self.check(kept::at_home(&self.model, region, &state));
         self.check(kept::root_is_marked(&self.model, &state));
         self.check(ended::stay_ended(self.ended_credentials(), &state));
+        if !self.model.struck.contains(&region) {
+            self.check(named::held(&self.model, region, &Forest::of(&state)));
+        }
         self.note_tombstones(region, &state);
         Some(state)
     }
 
     /// Lets the run replace or lose the state of a region.
     pub(super) async fn strike(&mut self, disaster: Disaster) {
-        match disaster {
-            Disaster::Restore(region, _) | Disaster::EmptyStart(region) | Disaster::Loss(region) => {
-                self.lose_journal(region).await;
-            }
-            Disaster::Takeover(_) => self.lose_journal(0).await,
-            Disaster::Drill(..) | Disaster::Lag(_) => {}
+        let struck = match disaster {
+            Disaster::Restore(region, _) | Disaster::EmptyStart(region) | Disaster::Loss(region) => Some(region),
+            Disaster::Takeover(_) => Some(0),
+            Disaster::Drill(..) | Disaster::Lag(_) => None,
+        };
+        if let Some(region) = struck {
+            self.lose_journal(region).await;
         }
         self.shared.notes().disaster = Some(disaster);
         tokio::time::sleep(Duration::from_millis(5)).await;
         let now = self.now();
         self.model.strike(now);
+        self.model.struck.extend(struck);
     }
 
     pub(super) async fn submit(&mut self, region: usize, operations: Vec<Operation>) -> Option<()> {

@@ -9,9 +9,13 @@ use serde_json::Value;
 use crate::client::objects::json_of;
 use crate::invariants::owner::Owners;
 use crate::invariants::{drill, named, refused};
+use crate::message::Forest;
 use crate::tenants::USERS;
-use crate::tenants::actor::{Actor, NAMES};
+use crate::tenants::actor::{Actor, NAMES, WORKSPACES};
 use crate::tenants::model::{Id, Workspace};
+
+/// The longest wait for a restored region to serve.
+const FIRST_RESPONSE_MAX: Duration = Duration::from_secs(3);
 
 impl Actor {
     pub(super) async fn read_in_workspace(&mut self) -> Option<&'static str> {
@@ -85,6 +89,20 @@ impl Actor {
             }
         }
         self.count("check who holds each path");
+        Some(())
+    }
+
+    /// Checks the names in a region that was restored in a calm period, as soon as it serves.
+    pub(super) async fn audit_first_response(&mut self, region: usize) -> Option<()> {
+        let begun = self.now();
+        while self.done_in(region, "GET", ("root", WORKSPACES), Value::Null).await.is_none() {
+            (self.now() < begun + FIRST_RESPONSE_MAX).then_some(())?;
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let state = self.state(region).await?;
+        self.moment(begun).calm_from.filter(|_| self.living_regions().len() > 1)?;
+        self.check(named::held(&self.model, region, &Forest::of(&state)));
+        self.count("check the paths when a restored region begins to serve");
         Some(())
     }
 

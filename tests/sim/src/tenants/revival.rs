@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use hanse_api_workspace::restore::{Renewal, derived_id};
-use hanse_base::id::ClusterId;
+use hanse_base::id::{ClusterId, Epoch};
 use hanse_store::handover::revival::Revival;
 use hanse_store::state::State;
 use hanse_store::txn::Operation;
 use hanse_tree::row::Row;
 
 use crate::tenants::actor::{Actor, Backup};
+use crate::tenants::model::{Id, Workspace};
 use crate::tenants::operator::{restoration, target};
 use crate::world::group_of;
 
@@ -50,9 +51,21 @@ impl Actor {
         if region != holder {
             self.bequeath(&id, holder, region).await?;
         }
-        let kept = vec![(id.clone(), self.tombstone(region, &id)?.epoch)];
-        let stage = derived_id(&[self.new_name("stage").as_bytes()]);
-        let Backup { state, then: mut saved, taken } = self.archives.get(id.as_str())?.clone();
+        let (epoch, backup) = (self.tombstone(region, &id)?.epoch, self.archives.get(id.as_str())?.clone());
+        self.restore_under_own_id(region, (id, epoch), backup, (parent, name)).await?;
+        self.count("restore under its own id");
+        Some(())
+    }
+
+    /// Restores a workspace in the region that holds its vacant id at this epoch. Returns `None` unless that is sure.
+    pub(super) async fn restore_under_own_id(
+        &mut self,
+        region: usize,
+        (id, epoch): (ClusterId, Epoch),
+        Backup { state, then: mut saved, taken }: Backup<Workspace>,
+        (parent, name): (Id, String),
+    ) -> Option<()> {
+        let (kept, stage) = (vec![(id.clone(), epoch)], derived_id(&[self.new_name("stage").as_bytes()]));
         let present = self.state(region).await?;
         let filter = self.filter(&present, &state, taken);
         self.revoke_names_in(&mut saved, taken);
@@ -65,7 +78,7 @@ impl Actor {
         let now = self.now();
         self.model.revive(id.as_str(), &saved, (parent, name), now, is_sure);
         self.touched.insert(id.to_string(), now);
-        is_sure.then(|| self.count("restore under its own id"))
+        is_sure.then_some(())
     }
 
     /// Passes a tombstone on, and waits until its heir holds it.
