@@ -2,6 +2,7 @@
 //! and scheduler, and KWOK plays its node. `tour` has Helm, and a move that ends.
 
 mod attempts;
+mod generated;
 mod oracle;
 
 use std::process::Command;
