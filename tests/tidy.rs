@@ -23,7 +23,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("hanse-raft", &["hanse-base", "hanse-metrics", "openraft-rt"]),
     ("hanse-sync", &["hanse-base"]),
     ("hanse-runner", &["hanse-base", "hanse-metrics", "hanse-store"]),
-    ("hanse-controllers", &["hanse-runner", "hanse-base", "hanse-store", "hanse-schema"]),
+    ("hanse-controllers", &["hanse-runner", "hanse-base", "hanse-delivery", "hanse-store", "hanse-schema"]),
     (
         "hansed",
         &[

@@ -13,7 +13,7 @@
 //! Reading order: pure functions in `object`, `references`, `fields`, `status` and `tenant_kubeconfig`; `api`, `table`,
 //! `summary`, `regions`, `queue`, `lease`; `syncer` with `watches`; `pass` with `prefix`, `namespace`, `binding`, `copy`,
 //! `order`, `inputs`, `survey`, `events` and `mount`; `errand`. Only for workloads: `workload`, `assigned`, `trial`,
-//! `accounts`, `ask` and `moving`.
+//! `accounts`, `ask` with `namespace_terms` and `owners`, and `moving`.
 
 mod accounts;
 mod api;
@@ -29,8 +29,10 @@ mod lease;
 mod mount;
 mod moving;
 mod namespace;
+mod namespace_terms;
 mod object;
 mod order;
+mod owners;
 mod pass;
 mod prefix;
 mod queue;

@@ -130,7 +130,7 @@ async fn run_errand(
         Purpose::Ask => {
             let unfit = || {
                 Refusal::Unfit(
-                    "a workspace only reads this kind. It can create, patch and delete pods, but not replace them"
+                    "a workspace only reads this kind. It can create, patch and delete pods, and delete replica sets"
                         .to_owned(),
                 )
             };

@@ -11,6 +11,8 @@ pub const ORDERED_BY: &str = "compute.hanse.dev/ordered-by";
 pub const INPUTS: &str = "compute.hanse.dev/inputs";
 /// Annotation of an order that was deleted with the policy `Orphan`. Its copy is deleted in the same way.
 pub const ORPHANS: &str = "compute.hanse.dev/orphans";
+/// Annotation of an order that was deleted with the policy `Foreground`. Its copy is deleted in the same way.
+pub const FOREGROUND: &str = "compute.hanse.dev/foreground";
 /// Annotation of a workload: the fields that its cluster has assigned, as JSON. Only the agent sets it.
 pub const ASSIGNED: &str = "compute.hanse.dev/assigned";
 /// The annotation in which a cluster counts the rollouts of a Deployment. It comes back, and does not go down.
@@ -21,6 +23,8 @@ pub const MIRROR: &str = "compute.hanse.dev/mirror";
 pub const DELIVERED: &str = "Delivered";
 /// The condition that says whether the cluster that an order yields is mounted, and why not.
 pub const MOUNTED: &str = "Mounted";
+/// The reason of [`DELIVERED`] while the cluster is deleting the copy.
+pub const DELETING: &str = "Deleting";
 /// Longer messages of conditions are cut.
 pub const MESSAGE_CHARS_MAX: usize = 1_000;
 
@@ -83,6 +87,13 @@ pub fn put_condition(status: &mut Value, item: Value) {
         list.retain(|own| own["type"] != item["type"]);
         list.push(item);
     }
+}
+
+/// The `propagationPolicy` by which the copy of a deleted order is deleted.
+#[must_use]
+pub fn propagation(order: &Value) -> &'static str {
+    let mut marks = [(ORPHANS, "Orphan"), (FOREGROUND, "Foreground")].into_iter();
+    marks.find(|(key, _)| crate::annotation(order, key).is_some()).map_or("Background", |(_, policy)| policy)
 }
 
 /// The fields of an object that its user writes, without its metadata.

@@ -1,6 +1,6 @@
 //! The annotation of an APIExport that names its clusters. Every region has a copy, and so has every binding.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,6 +14,9 @@ pub const PLAN: &str = "extra.apis.kcp.io/hanse-delivery";
 pub struct Plan {
     /// The clusters, by the names among which a binding chooses.
     pub clusters: BTreeMap<String, Destination>,
+    /// The names of the clusters that were taken out as lost. Nothing waits for their agents.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub lost: BTreeSet<String>,
     /// The resources that consumers write, as `<plural>.<group>`.
     pub orders: Vec<String>,
     /// The resources that the operator makes, and that consumers only read.
@@ -57,6 +60,18 @@ impl Plan {
     #[must_use]
     pub fn has_workloads(&self) -> bool {
         !self.asked.is_empty()
+    }
+
+    /// Whether a resource, as `<plural>.<group>`, is asked of the cluster.
+    #[must_use]
+    pub fn asks_for(&self, resource: &str) -> bool {
+        self.asked.iter().any(|own| own == resource)
+    }
+
+    /// Whether the provider has declared the cluster with this name lost.
+    #[must_use]
+    pub fn has_lost(&self, cluster: Option<&str>) -> bool {
+        cluster.is_some_and(|cluster| self.lost.contains(cluster))
     }
 
     /// The names of the clusters, for a message.

@@ -74,6 +74,12 @@ impl Leaving {
     }
 }
 
+/// Whether the provider has declared a binding's cluster lost.
+#[must_use]
+pub fn is_lost(binding: &Value) -> bool {
+    crate::plan::Plan::of(binding).is_some_and(|plan| plan.has_lost(crate::annotation(binding, CLUSTER)))
+}
+
 /// Whether everything in the cluster stays when the binding goes.
 #[must_use]
 pub fn keeps(binding: &Value) -> bool {

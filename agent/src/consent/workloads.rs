@@ -40,11 +40,16 @@ const LIMITS: [(&str, &str); 4] = [
         "the system's priorities would evict the pods of others",
     ),
     (
-        "(request.resource.resource == 'persistentvolumeclaims' && request.operation == 'CREATE' ? [object] : has(object.spec.volumeClaimTemplates) ? \
-         object.spec.volumeClaimTemplates : []).all(claim, !has(claim.spec.volumeName) && !has(claim.spec.selector))",
+        "variables.claims.all(claim, !has(claim.spec.volumeName) && !has(claim.spec.selector))",
         "a claim may not choose a volume, which could hold the data of others",
     ),
 ];
+
+/// The claims and the templates of claims whose volume a write could choose. An empty `volumeName` can be set later.
+const CLAIMS: &str = "request.resource.resource == 'persistentvolumeclaims' ? \
+    (request.operation == 'CREATE' || has(object.spec.volumeName) && !has(oldObject.spec.volumeName) ? [object] : []) : \
+    (has(object.spec.volumeClaimTemplates) ? object.spec.volumeClaimTemplates : []) + \
+    (has(variables.pod.volumes) ? variables.pod.volumes : []).filter(volume, has(volume.ephemeral)).map(volume, volume.ephemeral.volumeClaimTemplate)";
 
 impl Consent {
     /// Whether the orders are Kubernetes' own workload kinds.
@@ -59,6 +64,7 @@ impl Consent {
         let own = [
             rule("", &streams.each_ref().map(String::as_str), &["get", "create", "patch"]),
             rule("", &["pods"], &["deletecollection"]),
+            rule("apps", &["replicasets"], &["delete"]),
             rule("", &["serviceaccounts"], &["create", "patch", "delete"]),
             rule(RBAC, &["roles", "rolebindings"], &["get", "list", "create", "patch", "delete"]),
         ];
@@ -92,7 +98,7 @@ impl Consent {
             "failurePolicy": "Fail",
             "matchConstraints": {"resourceRules": [writes], "namespaceSelector": {"matchExpressions": [{"key": format!("{USED_BY}{}", self.key()), "operator": "Exists"}]}},
             "matchConditions": [{"name": "consumer", "expression": is_own}],
-            "variables": [{"name": "pod", "expression": pod}],
+            "variables": [{"name": "pod", "expression": pod}, {"name": "claims", "expression": CLAIMS}],
             "validations": LIMITS.map(|(expression, message)| json!({"expression": expression, "message": message, "reason": "Forbidden"})),
         })
     }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT, WARNING};
-use http::{HeaderMap, Method, Request, Response};
+use http::header::{ACCEPT, CONTENT_TYPE, RETRY_AFTER, USER_AGENT, WARNING};
+use http::{HeaderMap, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use kube_client::client::Body;
 use serde::Deserialize;
@@ -21,6 +21,9 @@ use crate::kubeconfig::text;
 
 /// Above the ten seconds that a webhook has by default.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The pauses of all retries stay within [`TIMEOUT`], so that a busy server does not count as lost.
+const RETRIES_MAX: usize = 3;
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(4);
 const PAGE_ITEMS: usize = 200;
 const RESPONSE_BYTES_MAX: usize = PAGE_ITEMS * (3 << 20);
 pub(super) const JSON: &str = "application/json";
@@ -258,7 +261,31 @@ impl Api {
         .await
     }
 
+    /// Repeats a request that the server has not begun, and asks for again later. The caller limits the time.
     async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        forms: (&str, &str),
+        body: Bytes,
+    ) -> Result<Response<Body>, Failure> {
+        let mut retries = 0..RETRIES_MAX;
+        loop {
+            let response = self.send_once(method.clone(), path, forms, body.clone()).await?;
+            let code = response.status();
+            if code.is_success() {
+                return Ok(response);
+            }
+            if let Some(pause) = retry_after(&response).filter(|_| retries.next().is_some()) {
+                tokio::time::sleep(pause).await;
+                continue;
+            }
+            let status = serde_json::from_slice(&whole(response.into_body()).await?).ok().filter(Value::is_object);
+            return Err(Failure::Status(code.as_u16(), status.unwrap_or_else(|| json!({"message": code.to_string()}))));
+        }
+    }
+
+    async fn send_once(
         &self,
         method: Method,
         path: &str,
@@ -275,15 +302,15 @@ impl Api {
         }
         let client = self.state.borrow().clone().unwrap_or_else(|| Err("it has not been reached yet".to_owned()));
         let (client, request) = (client.map_err(Failure::Unanswered)?, request.body(body.into()));
-        let response =
-            client.send(request.map_err(unanswered)?).await.map_err(|error| Failure::Unanswered(said(error)))?;
-        let code = response.status();
-        if code.is_success() {
-            return Ok(response);
-        }
-        let status = serde_json::from_slice(&whole(response.into_body()).await?).ok().filter(Value::is_object);
-        Err(Failure::Status(code.as_u16(), status.unwrap_or_else(|| json!({"message": code.to_string()}))))
+        client.send(request.map_err(unanswered)?).await.map_err(|error| Failure::Unanswered(said(error)))
     }
+}
+
+/// The pause that a 429 asks for, unless the request cannot wait so long.
+fn retry_after(response: &Response<Body>) -> Option<Duration> {
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    let is_throttled = response.status() == StatusCode::TOO_MANY_REQUESTS;
+    Some(Duration::from_secs(seconds)).filter(|pause| is_throttled && *pause <= RETRY_PAUSE_MAX)
 }
 
 /// Parses one object of a list or a watch. One that is nested too deeply must not hide the others.
@@ -302,4 +329,34 @@ pub(super) fn unanswered(error: impl std::error::Error) -> Failure {
 async fn whole(body: Body) -> Result<Bytes, Failure> {
     let collected = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
     Ok(collected.map_err(|error| unanswered(&*error))?.to_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::future::ready;
+
+    use kube_client::Client;
+
+    use super::*;
+
+    /// The code with which a creation ends at a server that first gives so many responses with a code and `Retry-After`.
+    async fn outcome(times: usize, code: u16, seconds: &'static str) -> u16 {
+        let mut codes = std::iter::repeat_n(code, times);
+        let server = tower::service_fn(move |_: Request<Body>| {
+            let response = Response::builder().status(codes.next().unwrap_or(201)).header(RETRY_AFTER, seconds);
+            ready(Ok::<_, Infallible>(response.body(Body::from(b"{}".to_vec())).unwrap()))
+        });
+        let (_sender, state) = watch::channel(Some(Ok(Client::new(server, "default"))));
+        Api::new(state).create("/things", &json!({})).await.map_or_else(|failure| failure.code().unwrap(), |_| 201)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_429_with_a_short_pause_is_repeated_and_only_three_times() {
+        for (times, code, seconds, end) in
+            [(3, 429, "4", 201), (4, 429, "1", 429), (1, 429, "60", 429), (1, 504, "1", 504)]
+        {
+            assert_eq!(outcome(times, code, seconds).await, end, "{times} times {code}");
+        }
+    }
 }

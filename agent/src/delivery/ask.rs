@@ -15,6 +15,7 @@ use kube_client::client::Body;
 use serde_json::{Value, json};
 
 use super::api::{Failure, with_query};
+use super::namespace_terms::NamespaceTerms;
 use super::pass::{Pass, Stop};
 use super::references::named;
 use super::summary::STAMP;
@@ -40,6 +41,7 @@ pub(crate) struct Question {
     namespace: String,
     /// Empty, `/<name>` or `/<name>/<subresource>`.
     rest: String,
+    selected: NamespaceTerms,
 }
 
 impl Question {
@@ -55,16 +57,33 @@ impl Question {
         };
         let (resource, rest) = consent.asked.iter().chain(&consent.products).find_map(found)?;
         let is_allowed = match (&*resource.kind, rest.split('/').skip(1).collect::<Vec<_>>().as_slice()) {
+            ("PersistentVolumeClaim", [_]) => [Method::DELETE, Method::PATCH].contains(method),
             (_, [_]) if consent.products.contains(&resource) => method == Method::DELETE,
             _ if !consent.asked.contains(&resource) => false,
             ("Pod", [_, subresource]) => POD_SUBRESOURCES.contains(subresource) && method != Method::PUT,
             ("Pod", [] | [_]) => method != Method::PUT,
+            ("ReplicaSet", [_]) => [Method::GET, Method::DELETE].contains(method),
             (_, [] | [_]) => method == Method::GET,
             _ => false,
         };
         let is_placed = !namespace.is_empty() || rest.is_empty() && method == Method::GET;
         let (syncer, consumer, namespace) = (Arc::clone(syncer), consumer.to_owned(), namespace.to_owned());
-        (is_allowed && is_placed && !path.contains('%')).then_some(Self { syncer, consumer, resource, namespace, rest })
+        let selected = NamespaceTerms::default();
+        (is_allowed && is_placed && !path.contains('%')).then_some(Self {
+            syncer,
+            consumer,
+            resource,
+            namespace,
+            rest,
+            selected,
+        })
+    }
+
+    /// Takes the terms about namespaces out of a query's field selector, and returns the rest for the cluster.
+    pub(crate) fn select(&mut self, query: &str) -> String {
+        let rest;
+        (self.selected, rest) = NamespaceTerms::take(query);
+        rest
     }
 
     /// The user to impersonate.
@@ -88,7 +107,8 @@ impl Question {
         let own = all.filter_map(|(name, own)| {
             own.owner.filter(|(consumer, _)| *consumer == self.consumer).map(|(_, source)| (name, source))
         });
-        own.filter(|(_, source)| self.namespace.is_empty() || *source == self.namespace).collect()
+        let own = own.filter(|(_, source)| self.namespace.is_empty() || *source == self.namespace);
+        own.filter(|(_, source)| self.selected.admit(source)).collect()
     }
 
     /// The request's one namespace in the cluster, if it is there.
@@ -139,15 +159,15 @@ impl Question {
         let namespace = owner.map_or_else(|| self.namespace.clone(), |(_, source)| source);
         metadata["namespace"] = namespace.into();
         metadata.get_mut("annotations").and_then(Value::as_object_mut).map(|all| all.shift_remove(STAMP));
-        // `kubectl rollout` finds the revisions of a workload by its uid.
-        for owner in metadata.get_mut("ownerReferences").and_then(Value::as_array_mut).into_iter().flatten() {
-            let kinds = self.syncer.consent.orders.iter().zip(&self.syncer.copies);
-            let mut copies = kinds.filter(|(resource, _)| owner["kind"] == resource.kind);
-            let copy = copies.next().and_then(|(_, table)| table.get(&Key::new("", &target, text(&owner["name"]))));
-            if let Some(copy) = copy.filter(|copy| owner["uid"] == copy.uid) {
-                owner["uid"] = copy.stamp.uid.into();
-            }
-        }
+        self.syncer.show_owners(&target, metadata);
+    }
+
+    /// As [`Syncer::send_owners`].
+    ///
+    /// # Errors
+    /// The cluster does not answer.
+    pub(crate) async fn send_owners(&self, target: &str, pod: &mut Value) -> Result<Option<String>, String> {
+        self.syncer.send_owners(target, &mut pod["metadata"]).await.map_err(|failure| failure.to_string())
     }
 
     /// Lists each namespace at the version of the first, and joins the lists. Returns the code and the body.

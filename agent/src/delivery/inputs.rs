@@ -8,12 +8,13 @@ use hanse_delivery::annotation;
 use hanse_delivery::order::{INPUTS, MIRROR, carried};
 use serde_json::{Value, json};
 
-use super::api::Failure;
+use super::api::{Failure, JSON};
 use super::copy::Draft;
 use super::object::{expect, field, label, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
-use super::references::{NAMED_MAX, Reference};
+use super::references::{NAMED_MAX, Reference, named};
 use super::summary::{ORIGIN, OrderSummary, Stamp};
+use super::survey::Inventory;
 use super::table::Key;
 
 /// An input in the cluster has a label with this prefix for each export that needs it.
@@ -99,6 +100,20 @@ impl Visit<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Carries what pending pods name and the cluster lacks. A pod without a workload may be older than its inputs.
+    pub(super) async fn carry_for_pending_pods(&self, inventory: &Inventory) -> Result<(), Stop> {
+        let Pass { syncer, consumer, region, cluster, .. } = self.pass;
+        let is_behind = |own: &Reference| {
+            region.related[own.kind].get(&Key::new(consumer, self.namespace, &own.name)).is_some()
+                && !inventory.related[own.kind].contains_key(&own.name)
+        };
+        let Some(pods) = syncer.consent.asked.iter().find(|own| own.kind == "Pod") else { return Ok(()) };
+        let path = format!("{}?fieldSelector=status.phase%3DPending", pods.collection(&inventory.target));
+        let mut missing = BTreeSet::new();
+        cluster.list(&path, JSON, |pod| missing.extend(named(&pod).into_iter().filter(is_behind))).await?;
+        self.carry_each(&inventory.target, missing).await
     }
 
     /// Applies an input, unless the cluster has something else under its name.

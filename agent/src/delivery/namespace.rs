@@ -12,7 +12,7 @@ use super::summary::{BindingSummary, NamespaceSummary, SOURCE, WORKSPACE};
 use super::syncer::Syncer;
 use super::table::Key;
 use crate::consent::{CONSUMER, TEMPLATE_KINDS, USED_BY, collection};
-use crate::kubeconfig::text;
+use crate::kubeconfig::{items, text};
 
 const NAMESPACES: &str = "/api/v1/namespaces";
 /// The prefix of the label on the objects of an export's template. Its value is the template's hash.
@@ -83,14 +83,12 @@ impl Syncer {
         metadata["labels"][&used_by] = owner.binding.into();
         metadata["annotations"][SOURCE] = owner.namespace.into();
         metadata["annotations"][WORKSPACE] = owner.path.into();
-        let stored = match cluster.get(&path).await? {
+        let mut stored = match cluster.get(&path).await? {
             Some(stored) => stored,
-            // Only with Hanse's own marks: the template's must belong to the apply below, which can remove them again.
+            // The cluster's policies may demand the template's labels.
             None => {
-                let labels = json!({CONSUMER: owner.consumer, &used_by: owner.binding});
-                let new =
-                    json!({"metadata": {"name": name, "labels": labels, "annotations": {SOURCE: owner.namespace}}});
-                cluster.create(NAMESPACES, &new).await.map_err(Stop::of_cluster)?
+                let collection = format!("{NAMESPACES}?fieldManager={}", self.key);
+                cluster.create(&collection, &json!({"metadata": metadata})).await.map_err(Stop::of_cluster)?
             }
         };
         let found = NamespaceSummary::of(&stored, &self.key);
@@ -106,6 +104,9 @@ impl Syncer {
         }
         self.bind_role(cluster, name).await?;
         self.apply_template(cluster, name, found.template.is_some()).await?;
+        if let Some(managers) = as_applied(&stored, &self.key) {
+            stored = cluster.merge(&path, &metadata_patch(&stored, json!({"managedFields": managers}))).await?;
+        }
         metadata["annotations"][used_by] = self.template.as_str().into();
         let mut desired = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata});
         expect(&mut desired, Some(&stored));
@@ -135,6 +136,18 @@ impl Syncer {
         }
         Ok(())
     }
+}
+
+/// The `managedFields` by which a manager has applied what it has created, so that its later applies can remove those
+/// fields. `None` unless that is due. The agent may not create a namespace by an apply.
+fn as_applied(object: &Value, manager: &str) -> Option<Value> {
+    let mut all = items(&object["metadata"]["managedFields"]).to_vec();
+    let mut own = all.iter_mut().filter(|entry| entry["manager"] == manager);
+    let (Some(created), None) = (own.next().filter(|entry| entry["operation"] == "Update"), own.next()) else {
+        return None;
+    };
+    created["operation"] = "Apply".into();
+    Some(all.into())
 }
 
 async fn remove_template(cluster: &Api, namespace: &str, selector: &str) -> Result<(), Failure> {

@@ -1,7 +1,8 @@
 //! Delivers one order: applies or deletes its copy, and reports the copy's status back.
 
-use hanse_delivery::annotation;
-use hanse_delivery::order::{Condition, DELIVERED, FINALIZER, MOUNTED, ORPHANS, condition, put_condition};
+use hanse_delivery::order::{
+    Condition, DELETING, DELIVERED, FINALIZER, MOUNTED, condition, propagation, put_condition,
+};
 use serde_json::{Value, json};
 
 use super::api::Failure;
@@ -247,16 +248,15 @@ impl Visit<'_> {
                 self.survey(&[(kind, copy)], false).await?;
             }
             let path = pair.resource.path(field(copy, "namespace"), field(copy, "name"));
-            let policy = if annotation(order, ORPHANS).is_some() { "Orphan" } else { "Background" };
             cluster
-                .delete_by_policy(&path, &json!({"uid": field(copy, "uid")}), policy)
+                .delete_by_policy(&path, &json!({"uid": field(copy, "uid")}), propagation(order))
                 .await
                 .map_err(Stop::of_cluster)?;
             if cluster.get(&path).await?.is_none() {
                 return Ok(None);
             }
         }
-        Ok(Some(Condition::unmet("Deleting", &format!("cluster {} is deleting its copy", syncer.consent.cluster))))
+        Ok(Some(Condition::unmet(DELETING, &format!("cluster {} is deleting its copy", syncer.consent.cluster))))
     }
 
     /// Writes the status of an order, or removes its finalizer.

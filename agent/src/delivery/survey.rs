@@ -116,6 +116,7 @@ impl Visit<'_> {
         if is_whole {
             self.enqueue_incomplete(&inventory);
             self.carry_events(&inventory).await?;
+            retry_only_failures(Box::pin(self.carry_for_pending_pods(&inventory)).await)?;
         }
         if syncer.consent.has_workloads() {
             retry_only_failures(Box::pin(self.carry_accounts(&inventory.target, None)).await)?;

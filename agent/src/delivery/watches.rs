@@ -172,8 +172,8 @@ async fn related(syncer: &Syncer, region: &Region, kind: usize) {
             syncer.queue.add(&key.consumer, Task::Namespace(namespace.clone()));
         }
         // A mirror returns, and so does one whose name an object of the user has held.
-        // An input of workloads stays current also while only a pod names it.
-        if new.is_none() || old.is_some() && syncer.consent.has_workloads() {
+        // An input of workloads goes down, and stays current, also while only a pod names it.
+        if new.is_none() || syncer.consent.has_workloads() {
             syncer.queue.add_after(&key.consumer, Task::Survey { namespace, round: LAST_ROUND }, CORRECTION_DELAY);
         }
     };

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use hanse_tunnel::headers::passing;
 use hanse_tunnel::request_target::RequestTarget;
-use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, WARNING};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited, StreamBody};
@@ -21,13 +21,13 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 pub(super) async fn respond(
     cluster: &Cluster,
-    question: Question,
+    mut question: Question,
     mut head: Parts,
     mut body: Bytes,
 ) -> Result<Response<ResponseBody>, Refusal> {
     let sent = RequestTarget::of(&head.uri, &head.extensions);
-    let (query, watches) =
-        (head.uri.query().unwrap_or_default().to_owned(), is_watch(&sent) && question.is_for_collection());
+    let query = question.select(head.uri.query().unwrap_or_default());
+    let (watches, mut warning) = (is_watch(&sent) && question.is_for_collection(), None);
     let header = |name| head.headers.get(name).and_then(|own: &HeaderValue| own.to_str().ok()).unwrap_or_default();
     // Only JSON can be translated.
     let forms = header(ACCEPT).split(',').map(str::trim).filter(|form| form.starts_with(JSON));
@@ -40,6 +40,9 @@ pub(super) async fn respond(
             new_pod(&body).ok_or_else(|| Refusal::Unfit("a pod must be sent as JSON or protobuf".to_owned()))?;
         if parameter(&sent, "dryRun").is_none() {
             target = Some(question.prepare(&pod).await.map_err(Refusal::Unfit)?);
+        }
+        if let Some(target) = &target {
+            warning = question.send_owners(target, &mut pod).await.map_err(Refusal::Away)?;
         }
         pod["metadata"].as_object_mut().map(|fields| fields.shift_remove("namespace"));
         body = pod.to_string().into();
@@ -82,6 +85,9 @@ pub(super) async fn respond(
     let mut answer: Value = serde_json::from_slice(&bytes.to_bytes()).unwrap_or_else(|_| json!({}));
     question.translate(&mut answer);
     head.headers.remove(CONTENT_LENGTH);
+    if let Some(warning) = warning.and_then(|text| HeaderValue::from_str(&format!("299 - {}", json!(text))).ok()) {
+        head.headers.append(WARNING, warning);
+    }
     Ok(Response::from_parts(head, json_response(StatusCode::OK, &answer).into_body()))
 }
 

@@ -69,6 +69,9 @@ pub(super) struct FromCluster {
     /// Take the cluster out of the export, and delete the consent. What consumers have ordered keeps running
     #[arg(long, requires = "from", conflicts_with_all = ["print_consent", "orders", "returns"])]
     pub(super) withdraw: bool,
+    /// With --withdraw: declare the cluster lost, and ask it nothing. Its consumers can delete their objects, and bind another
+    #[arg(long, requires = "withdraw")]
+    pub(super) force: bool,
 }
 
 /// A publication from a cluster, before anything is written.
@@ -98,12 +101,11 @@ impl FromCluster {
     ) -> Result<Option<Offer>, ClientError> {
         let Some(from) = &self.from else { return Ok(None) };
         let from = join(Some(workspace), from).map_err(ClientError::Refused)?;
-        let page = unless("NotFound", kube.get(&format!("/clusters/{from}/access/mount")))?.unwrap_or_default();
-        let Some(mount) = page["cluster"].as_str() else {
+        let Some(mount) = mount_of(kube, &from)? else {
             return refused(format!("{from} is no mounted cluster: `hanse ws tree` marks those with (mount)"));
         };
         let (is_first, mut plan) = (Plan::of(export).is_none(), Plan::of(export).unwrap_or_default());
-        let cluster = self.name(&plan, &from, mount)?;
+        let cluster = self.name(&plan, &from, &mount)?;
         let consent = Consent { export: export_id(kube, workspace, export)?, cluster, ..Consent::default() };
         let path = format!("/clusters/{from}{}/{}", collection("v1", "configmaps", NAMESPACE), consent.key());
         let stored =
@@ -133,7 +135,8 @@ impl FromCluster {
             {
                 return refused(format!("there is no region {unknown}: `kubectl config get-contexts` lists them"));
             }
-            plan.clusters.insert(offer.consent.cluster.clone(), Destination { mount: mount.to_owned(), regions });
+            plan.lost.remove(&offer.consent.cluster);
+            plan.clusters.insert(offer.consent.cluster.clone(), Destination { mount, regions });
         }
         if is_first && self.withdraw {
             return Ok(Some(offer));
@@ -145,6 +148,31 @@ impl FromCluster {
         }
         export["metadata"]["annotations"][PLAN] = json!(plan).to_string().into();
         Ok(Some(offer))
+    }
+
+    /// Marks the cluster as lost in the plan of `export`, and says what follows. Its mount may be gone, too.
+    pub(super) fn declare_lost(&self, kube: &Kube, workspace: &str, export: &mut Value) -> Result<String, ClientError> {
+        let from = join(Some(workspace), self.from.as_deref().unwrap_or_default()).map_err(ClientError::Refused)?;
+        let (mut plan, mount) = (Plan::of(export).unwrap_or_default(), mount_of(kube, &from)?);
+        if Plan::of(export).is_none() {
+            return refused("the export names no cluster: check --export and the workspace".to_owned());
+        }
+        let mounted = plan.clusters.iter().find(|(_, own)| Some(&own.mount) == mount.as_ref()).map(|(name, _)| name);
+        let Some(name) = self.cluster_name.as_ref().or(mounted).cloned() else {
+            let known = plan.cluster_names();
+            return refused(format!("{from} is none of the export's clusters ({known}): name one with --cluster-name"));
+        };
+        if mounted.is_some_and(|mounted| *mounted != name) {
+            return refused(format!("the export has {from} under another name than {name}: leave out --cluster-name"));
+        }
+
+        plan.clusters.remove(&name);
+        plan.lost.insert(name.clone());
+        export["metadata"]["annotations"][PLAN] = json!(plan).to_string().into();
+        Ok(format!(
+            "{name} is declared lost: its consumers can delete their objects and volume claims, and bind another cluster\n\
+             if it ever returns, their workloads still run there: delete their namespaces, and the consent with --withdraw"
+        ))
     }
 
     /// The cluster's name in the plan. Only `--cluster-name` gives a name to another cluster, and its bindings with it.
@@ -299,6 +327,12 @@ impl FromCluster {
             _ => refused("--mount-secret must hold {name}, which stands for the name of the order".to_owned()),
         }
     }
+}
+
+/// The id of a mounted workspace.
+fn mount_of(kube: &Kube, path: &str) -> Result<Option<String>, ClientError> {
+    let page = unless("NotFound", kube.get(&format!("/clusters/{path}/access/mount")))?.unwrap_or_default();
+    Ok(page["cluster"].as_str().map(str::to_owned))
 }
 
 /// The values of a flag. An empty one stands for none.

@@ -74,6 +74,13 @@ impl Publish {
         if let Some(other) = &self.identity_of {
             share_identity(&mut export, &stored(kube, &exports, other)?)?;
         }
+        if self.cluster.force {
+            let said = self.cluster.declare_lost(kube, workspace, &mut export)?;
+            return Ok(match self.dry_run {
+                true => ("nothing was written\n".to_owned(), export),
+                false => (said + "\n", kube.store(&exports, &export)?),
+            });
+        }
         let mut offer = self.cluster.offer(kube, workspace, &mut export, self.prune)?;
         match &mut offer {
             Some(offer) if self.cluster.print_consent => {

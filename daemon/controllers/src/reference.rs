@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::{ClusterId, Revision};
+use hanse_delivery::plan::Plan;
 use hanse_schema::crd::name;
 use hanse_schema::crd::status::ESTABLISHED;
 use hanse_schema::export::{self, BINDINGS, BOUND_CLUSTER, BOUND_CRDS};
@@ -36,13 +37,18 @@ pub(crate) fn definition(key: &Key) -> Option<Key> {
 
 /// The keys of the bound CRDs that a logical cluster's bindings serve in an API group.
 pub(crate) fn bound_crds(state: &State, cluster: &ClusterId, group: &str) -> Vec<Key> {
+    bound_crds_where(state, cluster, group, |_, _| true)
+}
+
+/// As [`bound_crds`], of the storage names that are wanted from their binding.
+fn bound_crds_where(state: &State, cluster: &ClusterId, group: &str, is_wanted: fn(&Value, &str) -> bool) -> Vec<Key> {
     let scope = Scope { resource: BINDINGS.to_owned(), cluster: Some(cluster.clone()), namespace: None };
     let mut keys = Vec::new();
     for (_, binding) in state.list(&scope, None).filter(|(_, binding)| group.is_empty() || binding.contains_word(group))
     {
         let binding = parse(&binding.bytes());
         let of_group = export::bound_resources(&binding).filter(|(_, entry)| export::resource_of(entry).0 == group);
-        keys.extend(of_group.filter_map(|(storage, _)| {
+        keys.extend(of_group.filter(|(storage, _)| is_wanted(&binding, storage)).filter_map(|(storage, _)| {
             Key::new(BOUND_CRDS, &ClusterId::new(BOUND_CLUSTER).ok()?, &storage, &export::bound_export(&binding)).ok()
         }));
     }
@@ -203,8 +209,11 @@ impl Crds {
         version: &str,
         kind: &str,
     ) -> Option<(String, bool)> {
-        bound_crds(state, cluster, group).into_iter().find_map(|key| {
-            // A cached owner is not stored here, so its absence tells nothing.
+        // Neither a cached owner nor a pod of a cluster is stored here, so its absence tells nothing.
+        let is_stored = |binding: &Value, storage: &str| {
+            Plan::of(binding).is_none_or(|plan| !plan.asks_for(export::shown_name(storage)))
+        };
+        bound_crds_where(state, cluster, group, is_stored).into_iter().find_map(|key| {
             state.get(&key).filter(|crd| crd.label(export::CACHED).is_none())?;
             Some((key.namespace().to_owned(), self.of(state, &key, version, kind)?.1))
         })

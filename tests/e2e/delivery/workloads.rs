@@ -184,6 +184,30 @@ const MOVED: &[Step] = &[works(
     &[],
 )];
 
+/// The team has a volume claim, and is deleting a Service, when the second cluster and its agent are lost for good.
+const BEFORE_LOSS: &[Step] = &[works(
+    "set -e; a apply -f - <<<\"!!map {apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}}, $(pods db),
+       volumeClaimTemplates: [{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}]}}\"
+     shows Pending a get pvc data-db-0; hanse ws create :root:other; hanse api bind -w :root:other root:compute --accept all --cluster second
+     deployment web | at other apply -f -; at other wait --for condition=Delivered deploy/web",
+    &[],
+)];
+const LOST: &[Step] = &[
+    works("a delete service web --wait=false && a get service web && ! a delete pvc data-db-0", &["out of reach"]),
+    works("hanse api publish --from root:second --export compute --withdraw --force", &["second is declared lost"]),
+    works(
+        "gone a get service web && shows ClusterLost a get deploy web -o jsonpath='{..reason}' && hanse api status --kubeconfig alice",
+        &["has declared the cluster second lost"],
+    ),
+    fails("hanse api bind --kubeconfig alice root:compute --cluster kube", &["delete the PersistentVolumeClaims"]),
+    works(
+        "set -e; a delete pvc data-db-0; hanse api bind --kubeconfig alice root:compute --cluster kube; shows 1/1 there get deploy web
+         a wait --for condition=Delivered deploy/web; hanse api status --kubeconfig alice | tee status; ! grep leaving status",
+        &["delivers to cluster kube"],
+    ),
+    works("kubectl delete workspace other && gone kubectl get workspace other", &[]),
+];
+
 #[test]
 #[ignore = "needs kubectl, curl, Go and the programs of docs/tour/programs"]
 fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
@@ -202,7 +226,7 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
     results.push(attempts::run(&rig, FUNCTIONS));
     let mut second = runtime.block_on(Upstream::named(&rig.federation, "second", ""))?;
     let clusters = second.kubeconfig(&format!("https://{}", second.access.address)).to_string();
-    let _agent = Agent::start(&rig.federation, "other", &clusters, &[])?;
+    let other_agent = Agent::start(&rig.federation, "other", &clusters, &[])?;
     rig.run(
         "kubectl --kubeconfig second.kubeconfig create clusterrolebinding owner --clusterrole cluster-admin --group hanse:cluster-admin
          shows Ready kubectl get clustermount second && hanse api publish --from root:second --export compute --regions eu",
@@ -216,7 +240,9 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
     rig.federation.start("us-1")?;
     runtime.block_on(rig.federation.ready("us-1"))?;
     runtime.block_on(rig.start_agent())?;
-    results.push(shell.run_all(MOVED));
+    results.extend([MOVED, BEFORE_LOSS].map(|steps| shell.run_all(steps)));
+    drop((other_agent, second));
+    results.push(shell.run_all(LOST));
     let wrong: Vec<String> = results.into_iter().filter_map(|result| Some(format!("{:#}", result.err()?))).collect();
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     ensure!(rig.federation.panics()?.is_empty(), "{:?}", rig.federation.panics()?);

@@ -3,13 +3,16 @@
 //! The agent does the delivery, as a provider at the export's URL. The daemon lets it in ([`agent`]), keeps the
 //! binding's record (`binding`), guards the write path (`write`), and asks the cluster to judge a write (`dry_run`).
 //! For workloads, the cluster also decodes protobuf ([`decoding`]), and a binding can go to another cluster (`moving`).
+//! A cluster that its provider has declared lost holds nothing back (`lost`).
 
 pub mod agent;
 pub(crate) mod binding;
 pub mod decoding;
 mod defaults;
 mod dry_run;
+pub(crate) mod lost;
 mod moving;
+mod warning;
 pub(crate) mod write;
 
 use hanse_base::id::ClusterId;
@@ -48,6 +51,12 @@ impl Delivery {
         let name = self.cluster.as_deref();
         let mount = name.and_then(|name| ClusterId::new(&self.plan.clusters.get(name)?.mount).ok());
         name.zip(mount).ok_or_else(|| binding::without_cluster(&self.plan, name))
+    }
+
+    /// Whether the provider has declared the binding's cluster lost.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.plan.has_lost(self.cluster.as_deref())
     }
 
     /// An errand for the binding's workspace.

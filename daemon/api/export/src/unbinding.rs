@@ -1,6 +1,6 @@
 //! Finalizes a terminating APIBinding, after successors have taken over the resources that they can.
 
-use hanse_delivery::{order, record};
+use hanse_delivery::record;
 use hanse_schema::export::{BINDINGS, provider_of};
 use hanse_schema::metadata;
 use hanse_store::object::{Draft, take_over};
@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::binding::{FINALIZER, remaining};
 use super::changes::Changes;
 use super::crd::SCHEMA_NAME;
+use super::delivery::lost::remove_finalizer;
 use super::dependency::Dependency;
 use super::offer::Offer;
 use hanse_api_http::status::ApiError;
@@ -46,7 +47,7 @@ pub(super) fn step(changes: &mut Changes<'_>, mut object: Value) -> Result<(), A
             return Ok(());
         }
     }
-    let keeps_copies = record::keeps(&object);
+    let keeps_copies = record::keeps(&object) || record::is_lost(&object);
     let deletes = (binding.deletes || keeps_copies && changes.is_ending()) && successor.is_none();
     binding.resources.iter().filter(|_| deletes).try_for_each(|storage| delete_all(changes, storage, keeps_copies))?;
     changes.put(BINDINGS, object)
@@ -108,10 +109,8 @@ fn delete_all(changes: &mut Changes<'_>, storage: &str, keeps_copies: bool) -> R
             break;
         }
         let mut value = parsed(&object.bytes())?;
-        if keeps_copies && metadata::finalizers(&value).any(|own| own == order::FINALIZER) {
-            let others = metadata::finalizers(&value).filter(|own| *own != order::FINALIZER);
-            value["metadata"]["finalizers"] = others.collect();
-        } else if object.deleting() {
+        let is_released = keeps_copies && remove_finalizer(&mut value);
+        if !is_released && object.deleting() {
             continue;
         }
         if metadata::finalizers(&value).next().is_none() {

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::changes::Changes;
 use super::endpoints::{PARTITION_SETS, SLICES};
-use super::{binding, cache, claims, defaults, endpoints, events, identity, unbinding};
+use super::{binding, cache, claims, defaults, delivery, endpoints, events, identity, unbinding};
 use hanse_api_http::status::ApiError;
 use hanse_api_publication::excerpt::{CACHE_SLICES, EXPORTS, scope};
 
@@ -95,6 +95,7 @@ fn reconcile(changes: &mut Changes<'_>, keys: &BTreeSet<Key>) -> Result<(), ApiE
             unbinding::step(changes, object)?;
         } else {
             events::record(changes, &object)?;
+            delivery::lost::release_orders(changes, &object)?;
             changes.put(BINDINGS, object)?;
         }
     }

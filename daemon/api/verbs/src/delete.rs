@@ -4,7 +4,6 @@
 //! `foregroundDeletion` or `orphan`.
 
 use bytes::Bytes;
-use hanse_delivery::order;
 use hanse_schema::crd::status;
 use hanse_schema::metadata::{self, FINALIZER_FOREGROUND, FINALIZER_ORPHAN};
 use hanse_schema::types::meta::STATUS;
@@ -19,6 +18,7 @@ use crate::call::Call;
 use crate::change::is_newest;
 use crate::delete_options::{DeleteOptions, Propagation};
 use crate::response_format::ResponseFormat;
+use crate::withdrawal;
 use crate::write::check_deletion;
 use hanse_api_admission::write_rules;
 use hanse_api_http::body::Response;
@@ -38,7 +38,12 @@ pub(crate) async fn delete(call: &Call<'_>, body: Bytes) -> Result<Response, Api
     let name = call.name()?;
     write_rules::may_delete(call, name)?;
     let mut warnings = Vec::new();
-    let mut response = match delete_one(call, &call.key(name)?, &options, &mut warnings).await? {
+    let key = call.key(name)?;
+    let mut outcome = delete_one(call, &key, &options, &mut warnings).await?;
+    if call.kind.is_workload() && !options.dry_run {
+        outcome = Box::pin(withdrawal::awaited(call, &key, outcome)).await;
+    }
+    let mut response = match outcome {
         DeleteOutcome::Waiting(bytes) => form.object(StatusCode::OK, &call.view.written(bytes).await?),
         DeleteOutcome::Gone(bytes, _) if call.kind.shows_deleted() => form.object(StatusCode::OK, &bytes),
         DeleteOutcome::Gone(_, uid) => {
@@ -171,12 +176,7 @@ pub(crate) fn plan(call: &Call<'_>, key: &Key, object: &Object, options: &Delete
     options.expect(call, key.name(), &value)?;
     let held = value.pointer("/spec/finalizers").and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     let collected = set_collection(&mut value, options.propagation);
-    // The collector removes its finalizer before an agent deletes the copy.
-    if options.propagation == Some(Propagation::Orphan)
-        && metadata::finalizers(&value).any(|own| own == order::FINALIZER)
-    {
-        stored_object::set_annotation(&mut value, order::ORPHANS, "true");
-    }
+    withdrawal::note_propagation(&mut value, options.propagation);
     if is_crd(call.kind) && !object.deleting() {
         status::begin_deletion(&mut value, &call.now_text());
     }

@@ -46,6 +46,7 @@ mod update;
 pub mod delete;
 mod delete_collection;
 pub mod delete_options;
+mod withdrawal;
 
 use hanse_schema::kind::Subresource;
 

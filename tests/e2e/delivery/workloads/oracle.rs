@@ -6,7 +6,7 @@ use hanse_tests::federation::Federation;
 
 use super::{FUNCTIONS, WITHOUT_COMPUTE, shell};
 use crate::runtime;
-use crate::shell::{Step, works};
+use crate::shell::{Step, fails, works};
 
 /// `both ARGUMENTS…` is kubectl in both places. `agree KIND/NAME` waits until the specs agree, but for the addresses and
 /// node ports that the cluster assigns.
@@ -43,16 +43,105 @@ const CHANGES: &[Step] = &[
     ),
 ];
 
+/// `owned KIND NAME OWNER FIELDS` prints a manifest whose owner is an object of the workspace.
+const OWNERS: &str = r#"
+owned() {
+    a get $3 -o json | jq "{apiVersion: \"v1\", kind: \"$1\", metadata: {name: \"$2\", ownerReferences: [{apiVersion, kind, name: .metadata.name, uid: .metadata.uid}]}, $4}"
+}
+bare='spec: {containers: [{name: "main", image: "one"}]}'
+"#;
+
+const DELETIONS: &[Step] = &[
+    works(
+        "set -e; deployment swap | both apply -f -; agree deploy/swap; a wait --for condition=Delivered deploy/swap
+         deployment swap | sed 's/app: swap/app: other/g' | both apply --force -f -; agree deploy/swap",
+        &["swap configured"],
+    ),
+    // A finalizer stands in for a container that is slow to stop.
+    works(
+        r#"set -e; deployment slow | a apply -f -; pod=$(shows pod/slow- there get pods -l app=slow -o name)
+           there patch $pod -p '{"metadata": {"finalizers": ["example.com/slow"]}}'; a delete deploy slow --cascade=foreground --wait=false
+           shows Deleting a get deploy slow -o jsonpath='{..reason}'; shows Z there get $pod -o jsonpath='{.metadata.deletionTimestamp}'
+           there get deploy slow; there patch $pod -p '{"metadata": {"finalizers": null}}'; gone a get deploy slow"#,
+        &[],
+    ),
+    works(
+        "set -e; deployment left | a apply -f -; set=$(shows /left- a get replicasets -l app=left -o name); a delete deploy left --cascade=orphan
+         a delete $set; gone there get $set",
+        &[],
+    ),
+    // The ConfigMap whose owner does not exist shows that the workspace's collector has had its turn.
+    works(
+        "set -e; a run build --image one; owned ConfigMap of-pod pod/build 'data: {}' | a create -f -
+         owned ConfigMap of-nobody secret/pull 'data: {}' | jq '.metadata.ownerReferences[0].name = \"none\"' | a create -f -
+         gone a get configmap of-nobody; a get configmap of-pod",
+        &["will outlast its owner, the Pod build"],
+    ),
+    works(
+        r#"set -e; owned Pod of-secret secret/pull "$bare" | a create -f -; owned Pod of-service service/web "$bare" | a create -f -
+           uid() { "$1" get $2 -o jsonpath="{.metadata.$3uid}"; }
+           [[ $(uid there pod/of-service 'ownerReferences[0].') == $(uid there service/web) && -z $(uid there pod/of-secret 'ownerReferences[0].') ]]
+           [[ $(uid a pod/of-service 'ownerReferences[0].') == $(uid a service/web) && $(uid a pod/of-secret 'ownerReferences[0].') == $(uid a secret/pull) ]]
+           a delete service web; gone a get pod of-service; a get pod of-secret"#,
+        &["will outlast its owner, the Secret pull"],
+    ),
+];
+
+const EVERYDAY: &[Step] = &[
+    // KWOK would start the pod without its ConfigMap, so no node fits.
+    works(
+        r#"set -e; a run early --image one --overrides '{"spec": {"nodeSelector": {"a": "b"}, "volumes": [{"name": "late", "configMap": {"name": "late"}}]}}'
+           sleep 2; a create configmap late; shows configmap/late there get configmap late -o name"#,
+        &[],
+    ),
+    works(
+        "set -e; a create namespace lab; a run elsewhere -n lab --image one; selected() { echo \"<$(a get pods -A --field-selector metadata.name!=x,$1 -o name)>\"; }
+         shows '<pod/elsewhere>' selected metadata.namespace=lab; selected metadata.namespace!=default; selected metadata.namespace=shop-lab",
+        &["<pod/elsewhere>\n<pod/elsewhere>\n<>"],
+    ),
+    works("a create rolebinding viewer --clusterrole view --serviceaccount default:app", &["gets the ClusterRole view only in this workspace"]),
+    // No controller provisions or resizes a volume here, so the owner binds the claim, and the test ends at its request.
+    works(
+        r#"set -e; owner create -f - <<<'!!map {apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: grows}, provisioner: example.com/none, allowVolumeExpansion: true}'
+           size='storageClassName: grows, accessModes: [ReadWriteOnce]'
+           a apply -f - <<<"!!map {apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db}, spec: {selector: {matchLabels: {app: db}}, $(pods db),
+             volumeClaimTemplates: [{metadata: {name: data}, spec: {$size, resources: {requests: {storage: 1Gi}}}}]}}"
+           shows Pending a get pvc data-db-0; ! a patch pvc data-db-0 -p '{"spec": {"volumeName": "other"}}' || false
+           owner create -f - <<<"!!map {apiVersion: v1, kind: PersistentVolume, metadata: {name: disk}, spec: {$size, capacity: {storage: 1Gi}, hostPath: {path: /disk},
+             claimRef: {namespace: shop-default, name: data-db-0}}}"
+           shows Bound a get pvc data-db-0; a patch pvc data-db-0 -p '{"spec": {"resources": {"requests": {"storage": "2Gi"}}}}'
+           for side in there a; do shows 2Gi $side get pvc data-db-0 -o jsonpath='{.spec.resources.requests.storage}'; done"#,
+        &["may not choose a volume"],
+    ),
+    fails(
+        "deployment chooser 'volumes: [{name: a, ephemeral: {volumeClaimTemplate: {spec: {volumeName: disk, accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}}}}]' | a apply -f -",
+        &["may not choose a volume"],
+    ),
+    // The cluster demands a label of each new namespace. The template gives it, and can take it away again.
+    works(
+        r#"set -e; policy='apiVersion: admissionregistration.k8s.io/v1, metadata: {name: owned}'
+           owner create -f - <<<"!!map {$policy, kind: ValidatingAdmissionPolicy, spec: {validations: [{expression: 'has(object.metadata.labels.owner)'}],
+             matchConstraints: {resourceRules: [{apiGroups: [''], apiVersions: [v1], operations: [CREATE], resources: [namespaces]}]}}}"
+           owner create -f - <<<"!!map {$policy, kind: ValidatingAdmissionPolicyBinding, spec: {policyName: owned, validationActions: [Deny]}}"
+           shows denied owner create namespace unowned --dry-run=server
+           publish() { echo "!!map {apiVersion: v1, kind: Namespace, metadata: {labels: {$1}}}" >template.yaml; hanse api publish --from root:kube --export compute --template template.yaml; }
+           publish 'owner: platform'; a create namespace labelled; deployment one | a apply -n labelled -f -; a wait -n labelled --for condition=Delivered deploy/one
+           publish ''; shows '<>' owner get namespace shop-labelled -o jsonpath='<{.metadata.labels.owner}>'"#,
+        &[],
+    ),
+];
+
 #[test]
 #[ignore = "needs kubectl, jq and the programs of docs/tour/programs"]
 fn a_cluster_gets_the_same_objects_through_a_workspace_as_directly() -> Result<()> {
     hanse_tests::needs::programs(&["jq"])?;
     let runtime = runtime()?;
     let mut rig = runtime.block_on(Rig::start(Federation::up("eu,us", 1)?, ""))?;
+    rig.cluster.run_pods(&rig.federation)?;
     runtime.block_on(rig.start_agent())?;
     rig.give_ownership()?;
 
-    let shell = shell(&rig, &format!("{FUNCTIONS}{COMPARISON}"))?;
+    let shell = shell(&rig, &format!("{FUNCTIONS}{COMPARISON}{OWNERS}"))?;
     shell.run_all(&WITHOUT_COMPUTE[..1])?;
-    shell.run_all(CHANGES)
+    [CHANGES, DELETIONS, EVERYDAY].into_iter().try_for_each(|steps| shell.run_all(steps))
 }

@@ -10,7 +10,7 @@ use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use super::moving;
+use super::{lost, moving};
 use crate::changes::Changes;
 use crate::offer::Offer;
 use hanse_api_http::status::ApiError;
@@ -52,6 +52,7 @@ pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
 /// Says why a binding has no cluster, and what to do.
 pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
     match chosen {
+        Some(name) if plan.has_lost(chosen) => lost::message(name),
         Some(name) => format!("the export no longer offers the cluster {name:.63}: tell its owner"),
         None if plan.clusters.is_empty() => "the export offers no cluster: tell its owner".to_owned(),
         None => format!(
@@ -64,7 +65,9 @@ pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
 /// What a binding that is being deleted waits for in its cluster.
 pub(crate) fn remaining(changes: &Changes<'_>, binding: &Value) -> Option<String> {
     let own = Record::of(binding, changes.cluster.as_str()).filter(|record| !record.is_empty());
-    let own = own.map(|_| metadata::annotation(binding, CLUSTER).unwrap_or_default().to_owned());
+    let own = own
+        .filter(|_| !record::is_lost(binding))
+        .map(|_| metadata::annotation(binding, CLUSTER).unwrap_or_default().to_owned());
     let cluster = own.or(Leaving::any(binding).map(|leaving| leaving.cluster)).filter(|_| !record::keeps(binding))?;
     Some(format!("the namespaces in cluster {cluster:.63}, which `hanse api unbind --keep` would leave there"))
 }

@@ -30,7 +30,7 @@ pub(super) fn begin(
     if record.is_empty() && earlier.is_none() {
         return Ok(());
     }
-    if !plan.is_some_and(Plan::has_workloads) {
+    if !plan.is_some_and(|plan| plan.has_workloads() || plan.has_lost(Some(before))) {
         return Err(format!("its objects run in {before}, and cannot move: unbind, and bind again"));
     }
     let claims = bound_resources(binding).find(|(storage, _)| shown_name(storage) == "persistentvolumeclaims");

@@ -1,7 +1,6 @@
 //! The steps of the write path for orders, mirrors, bindings and the workspaces of ordered clusters.
 
 use hanse_base::id::ClusterId;
-use hanse_delivery::dns;
 use hanse_delivery::order::{self, ASSIGNED, FINALIZER, INPUTS, MIRROR, ORDERED_BY};
 use hanse_delivery::plan::Plan;
 use hanse_schema::export::{bound_export, shown_name};
@@ -10,12 +9,12 @@ use hanse_schema::metadata;
 use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
-use super::{Delivery, binding, dry_run};
+use super::{Delivery, binding, dry_run, warning};
 use crate::offer::Offer;
 use hanse_api_authz::identity::global_name;
 use hanse_api_context::Context;
 use hanse_api_http::status::ApiError;
-use hanse_api_kinds::binding::{Binding, Bindings};
+use hanse_api_kinds::binding::Bindings;
 use hanse_api_kinds::stored_object::set_annotation;
 
 const READ_ONLY: &str =
@@ -64,9 +63,8 @@ pub(crate) async fn complete(
     {
         labels.shift_remove(MIRROR);
     }
-    if context.kind.plural == "configmaps" && context.kind.group.is_empty() {
-        warnings
-            .extend(bindings.serving("deployments.apps").and_then(|own| dns_warning(context, cluster, own, object)));
+    if let Some(compute) = bindings.serving("deployments.apps").filter(|own| own.prefix.is_some()) {
+        warnings.extend(warning::of_bystander(context, cluster, compute, object, old));
     }
     let Some((storage, binding)) = context.kind.bound_as().and_then(|own| Some((own, bindings.holding(own)?))) else {
         return Ok(());
@@ -87,7 +85,7 @@ pub(crate) async fn complete(
     }
     if is_due && delivery.plan.orders.iter().any(|own| own == resource) {
         Box::pin(dry_run::judge(context, cluster, &delivery, object, warnings)).await?;
-        warnings.extend(dns_warning(context, cluster, binding, object));
+        warnings.extend(warning::of_names(context, cluster, binding, object));
         // The write may have lacked only the defaults.
         if !old.is_null()
             && order::content(object).all(|(name, value)| old[name] == *value)
@@ -97,12 +95,6 @@ pub(crate) async fn complete(
         }
     }
     Ok(())
-}
-
-fn dns_warning(context: &Context<'_>, cluster: &ClusterId, binding: &Binding, object: &Value) -> Option<String> {
-    let (prefix, state) = (binding.prefix.as_ref()?, context.home.read_local());
-    let is_own = |namespace: &str| binding::exists(&state, cluster, namespace);
-    order::content(object).find_map(|(_, value)| dns::warning(value, prefix, &is_own))
 }
 
 /// Keeps what the server and the agent have put on an order, and what a manifest lacks. A user can remove the finalizer

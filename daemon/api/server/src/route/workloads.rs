@@ -148,16 +148,20 @@ impl<'a> Workload<'a> {
         let RequestKind::Resource(path) = &authenticated.request.kind else { return Ok(None) };
         let (home, namespace) = (services.federation.local(), path.namespace.as_deref().unwrap_or_default());
         let passed = || pass(services, authenticated, (self.consumer, &self.delivery), Purpose::Ask, body.clone());
-        if !self.delivery.plan.asked.contains(&self.kind.qualified_resource()) {
+        if !self.delivery.plan.asks_for(&self.kind.qualified_resource()) {
             // The cluster has made this Job or claim, and the workspace only shows it.
             let key =
                 Key::new(&self.kind.storage_name(), self.consumer, namespace, path.name.as_deref().unwrap_or_default());
             let is_mirror = |key: Key| home.read_local().get(&key).is_some_and(|own| own.label(MIRROR).is_some());
-            if path.verb != Verb::Delete || !key.is_ok_and(is_mirror) {
+            // A StatefulSet's templates cannot change, so a patch of its claim is the only way to grow a volume.
+            let grows =
+                path.verb == Verb::Patch && path.subresource.is_none() && path.resource == "persistentvolumeclaims";
+            let is_passed = grows || path.verb == Verb::Delete && !self.delivery.is_lost();
+            if !is_passed || !key.is_ok_and(is_mirror) {
                 return Ok(None);
             }
-            let response = passed().await?;
-            return Ok(Some(response).filter(|own| !own.status().is_success() && own.status() != StatusCode::NOT_FOUND));
+            let is_deleted = |own: &Response| own.status().is_success() || own.status() == StatusCode::NOT_FOUND;
+            return Ok(Some(passed().await?).filter(|own| grows || !is_deleted(own)));
         }
         if path.subresource.is_none() && [Method::POST, Method::PATCH].contains(&authenticated.method) {
             let (state, key) =
