@@ -294,7 +294,8 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     // The children are back as orphans of a parent that no region knows.
     shell.run(&works(
         r"set -e; org=$(hanse review --region us | sed -n 's/^ *\([a-z0-9]*\):kept: the workspace was deleted.*/\1/p')
-          hanse ws move :$org:kept --to :root:kept; hanse ws delete :$org:gone; at eu-1 root:kept get namespace default",
+          hanse ws move :$org:kept --to :root:kept; hanse ws delete :$org:gone; [ $(hanse review --region us | grep -c 'was deleted') = 1 ]
+          at eu-1 root:kept get namespace default",
         &[":gone is deleted"],
     ))?;
     end(federation)

@@ -100,18 +100,20 @@ impl State {
     /// Takes a group's row out of the tree. The caller projects the result.
     ///
     /// Former homes forget their rows before the last home does. So a group that continues from an older state may find no
-    /// chain of heirs to the latest row. That one counts when the row before it goes.
+    /// chain of heirs to the latest row. That one counts when the row before it goes, unless that is a tombstone.
     pub(crate) fn remove_row(&mut self, group: &GroupId, id: &ClusterId) -> Changed {
-        let removed = self.tree.get(id).filter(|node| node.owner == *group).map(|node| node.row.epoch);
+        let removed =
+            self.tree.get(id).filter(|node| node.owner == *group && !node.row.deleted).map(|node| node.row.epoch);
         let mut changed = self.tree.remove(group, id);
         let Some(removed) = removed.filter(|_| self.format >= format::WITH_TOMBSTONE_EXPIRY) else { return changed };
 
         let others = self.others.iter().filter(|(other, _)| !self.is_removed(other) && !self.counts(other, id));
         let rows = others.filter_map(|(other, documents)| Some((other.clone(), documents.get(id)?)));
-        if let Some((owner, row)) = rows.filter(|(_, row)| row.epoch > removed).max_by_key(|(_, row)| row.epoch) {
-            let later = self.believe(owner, row);
-            changed.nodes.extend(later.nodes);
-            changed.paths.extend(later.paths);
+        let later = rows.filter(|(_, row)| row.epoch > removed && row.custody.is_some());
+        if let Some((owner, row)) = later.max_by_key(|(_, row)| row.epoch) {
+            let Changed { nodes, paths } = self.believe(owner, row);
+            changed.nodes.extend(nodes);
+            changed.paths.extend(paths);
         }
         changed
     }

@@ -1,7 +1,7 @@
 //! The review of a new lineage: what its comparisons have taken away again, and what they could not decide. It is made
 //! of records, and stays until an administrator confirms it.
 
-use hanse_base::id::{ClusterId, GroupId, Revision};
+use hanse_base::id::{ClusterId, GroupId, Revision, is_segment};
 use hanse_schema::time::{Moment, Precision};
 use hanse_store::record;
 use hanse_store::restored::Restored;
@@ -139,7 +139,10 @@ impl Review {
         let mut review = Self { people: lost_people::all(state), ..Self::default() };
 
         let findings = record::scope(FINDINGS);
-        for finding in state.list(&findings, None).filter_map(|(_, object)| record::decode::<Finding>(object)) {
+        let findings = state.list(&findings, None).filter_map(|(_, object)| record::decode::<Finding>(object));
+        // Whoever has deleted a workspace has dealt with its findings.
+        let is_deleted = |id: &ClusterId| is_segment(id.as_str()) && !state.tree().is_live(id);
+        for finding in findings.filter(|finding| !finding.workspace.as_ref().is_some_and(is_deleted)) {
             let workspace = finding.workspace.map(|id| state.tree().address(&id));
             let list = if finding.is_decided { &mut review.repeated } else { &mut review.undecided };
             list.push(Item { workspace, text: finding.text, region: Some(finding.witness) });

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use hanse_base::id::{ClusterId, GroupId};
-use hanse_store::handover::Handover;
 use hanse_store::handover::revival::Revival;
+use hanse_store::handover::{Handover, Step};
 use hanse_store::state::State;
 use hanse_store::transit::Phase;
 use hanse_store::txn::{Operation, Outcome, Txn};
@@ -96,7 +96,10 @@ impl Owners {
             let is_done = matches!(Outcome::decode(outcome), Ok(Outcome::Done { .. }));
             match Txn::decode(command).ok().filter(|_| is_done).and_then(|mut txn| txn.operations.pop()) {
                 Some(Operation::Handover(step)) => {
-                    self.moved.insert(step.id.clone());
+                    // A restored source repeats these two, also for a workspace that is forgotten.
+                    if !matches!(step.step, Step::Drop | Step::Discard) {
+                        self.moved.insert(step.id.clone());
+                    }
                     self.steps.push((group.clone(), step));
                 }
                 Some(Operation::Revival(Revival::Bequeath { ids, .. })) => self.moved.extend(ids),

@@ -70,6 +70,14 @@ fn selectors_are_compared_by_what_they_select() {
 }
 
 #[test]
+fn a_rule_that_excludes_labels_does_not_stay_beside_an_unrelated_one() {
+    let [positive, excluding, other] = ["l In 1", "l DoesNotExist", "m In 1"]
+        .map(|term| json!({"aggregationRule": aggregation(&[term]), "rules": []}));
+    assert_eq!(change(CLUSTER_ROLES, "x", Some(&positive), Some(&other)), Some(Change::Unknown));
+    assert_eq!(replaced(CLUSTER_ROLES, &excluding, &other), json!({"rules": []}));
+}
+
+#[test]
 fn a_member_loses_a_label_only_if_it_has_left_an_aggregation() {
     let role = |labels: &Value| json!({"metadata": {"labels": labels}});
     let without_labels = Some(Change::Replace(role(&json!({}))));

@@ -47,8 +47,23 @@ impl Narrowed {
         Ok(())
     }
 
-    /// Takes the newer aggregation rule, if that selects less.
+    /// As [`Narrowed::stricter_rule`]. A rule that excludes labels must not stay undecided: it could select a role that loses
+    /// a label, and so give what neither version gave.
     fn aggregation(&mut self, newer: &Value) -> Result<(), Undecided> {
+        let older = selectors(&self.role["aggregationRule"]);
+        let excludes = older.iter().flat_map(Selector::requirements).any(|term| term.matches(None));
+        match self.stricter_rule(newer) {
+            Err(why) if excludes => {
+                self.role.as_object_mut().and_then(|role| role.shift_remove("aggregationRule"));
+                self.reasons.push(format!("{why}, so it has stopped aggregating: apply it again"));
+                self.rules(newer)
+            }
+            decided => decided,
+        }
+    }
+
+    /// Takes the newer aggregation rule, if that selects less.
+    fn stricter_rule(&mut self, newer: &Value) -> Result<(), Undecided> {
         // No entry tells of a member that lost its label while no role selected it.
         let uids = [&self.role, newer].map(metadata::uid);
         if !uids.contains(&"") && uids[0] != uids[1] && common_rules(&self.role, newer)?.is_some() {
