@@ -45,7 +45,7 @@ fn no_seed_breaks_a_promise() {
 #[ignore = "slow: four runs"]
 fn the_life_of_tenants_breaks_no_promise_and_repeats() {
     let (shape, mut verbs) = (Shape { tenants: Some(true), daemons: Some(1), ..shape() }, BTreeSet::new());
-    for seed in [1, 9, 11] {
+    for seed in [1, 11, 17] {
         let report = run(seed, &shape, 0).unwrap();
         let again =
             format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --daemons 1 --tenants true");
@@ -63,10 +63,17 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "see consumers in the console",
     ];
     let of_people = ["add a user under a reused name", "remove a user", "a user gets in", "a user is refused"];
-    let of_credentials = ["delete a service account", "take a role out of an aggregation", "invite an agent again"];
+    let of_credentials = [
+        "delete a service account",
+        "take a role out of an aggregation",
+        "narrow an aggregation rule",
+        "invite an agent again",
+    ];
     let of_disasters = [
         "revoke a name everywhere",
         "restore root",
+        "remove a lost region",
+        "check the paths when a restored region begins to serve",
         "take lost users back",
         "restore a workspace as a drill",
         "revoke or delete in the drill of a region",
@@ -157,9 +164,10 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 #[test]
 #[ignore = "slow: a run of tenants"]
 fn tenants_move_and_are_restored_under_their_own_ids() {
-    let verbs = move_in(2, true, None);
+    let verbs = move_in(28, true, None);
     let of_credentials = [
         "end a bound token",
+        "end a bound token after a move",
         "delete a namespace",
         "delete a workspace right after a revocation",
         "restore a workspace that has ended credentials",

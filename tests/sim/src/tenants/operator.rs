@@ -12,6 +12,7 @@ use hanse_store::history::HistoryLimits;
 use hanse_store::snapshot;
 use hanse_store::staged::Stage;
 use hanse_store::state::State;
+use hanse_store::transit::Phase;
 use hanse_store::txn::{NewWorkspace, Operation, Outcome, Txn};
 use hanse_store::{drill, format};
 use hanse_tree::documents::{Documents, ROWS_PER_DOCUMENT_MAX};
@@ -35,6 +36,8 @@ impl Actor {
 
     pub(super) async fn back_up_region(&mut self, region: usize) -> Option<()> {
         let state = self.state(region).await.filter(|state| state.membership().roster().is_some())?;
+        // A restore can leave such a parcel to the operator, whom the actor does not play.
+        state.transits().iter().all(|(_, transit)| transit.phase != Phase::Left).then_some(())?;
         self.backups[region] = Some(Backup { state, then: self.model.without_witnesses(), taken: self.now() });
         Some(())
     }

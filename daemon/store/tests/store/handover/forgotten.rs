@@ -66,10 +66,10 @@ impl Regions {
     /// All groups have one tree, in which the successor has the name. Returns whether the old workspace is deleted there.
     fn agreed_deletion(&mut self) -> Option<bool> {
         self.exchange();
-        for at in 0..3 {
+        for (at, name) in NAMES.iter().enumerate() {
             assert_eq!(self.state(at).resolve("root:shop"), Some(id("successor")));
-            assert_eq!(self.state(at).tree_digest(), self.state(EU).tree_digest(), "{}", NAMES[at]);
-            assert_eq!(self.state(at).ignored_rows().next(), None, "{}", NAMES[at]);
+            assert_eq!(self.state(at).tree_digest(), self.state(EU).tree_digest(), "{name}");
+            assert_eq!(self.state(at).ignored_rows().next(), None, "{name}");
         }
         self.state(EU).tree().get(&id("shop")).map(|node| node.row.deleted)
     }
