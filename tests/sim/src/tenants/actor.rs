@@ -294,7 +294,9 @@ impl Actor {
     }
 
     async fn grant(&mut self) -> Option<()> {
-        let (id, _) = self.pick(|one| one.provides && !one.is_ordered)?;
+        let (id, one) = self.pick(|one| one.provides && !one.is_ordered)?;
+        // The model does not know whether the region of `root` has adopted such a workspace.
+        (!self.model.lost_regions.contains_key(&one.region)).then_some(())?;
         let (user, name) = (*self.dice.pick(&USERS), self.new_name("grant"));
         let role = json!({"kind": "ClusterRole", "name": "cluster-admin"});
         let grant = json!({"metadata": {"name": name}, "roleRef": role, "subjects": [{"kind": "User", "name": user}]});
