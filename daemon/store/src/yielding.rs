@@ -29,7 +29,7 @@ use crate::transit::{Phase, Transit};
 use crate::txn::Refusal;
 use crate::workspace::is_deleting;
 
-/// A change of one workspace's place. It has no effect on a workspace that another group may serve.
+/// A change of one workspace's place or home. It has no effect unless this group has the objects, or a row of their departure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Yielding {
     /// The workspace takes the placements of this encoded row, if they are newer than its own.

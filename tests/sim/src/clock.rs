@@ -29,7 +29,13 @@ impl Skew {
     /// Whether the wall clock is set ahead or back.
     #[must_use]
     pub fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed) != 0
+        !self.size().is_zero()
+    }
+
+    /// How far it is set ahead or back.
+    #[must_use]
+    pub fn size(&self) -> Duration {
+        Duration::from_millis(self.0.load(Ordering::Relaxed).unsigned_abs())
     }
 }
 

@@ -48,6 +48,9 @@ const CALM: Duration = Duration::from_secs(14);
 /// The time allowed for elections and reconnects after the last fault.
 const RECOVERY: Duration = Duration::from_secs(3);
 
+/// A clock that is set back shows the time of a copy's confirmation again. With a larger error, that is after the run.
+const CLOCK_ERROR_MAX: Duration = Duration::from_secs(120);
+
 /// The count of each action.
 pub type Counts = BTreeMap<&'static str, u64>;
 
@@ -66,6 +69,8 @@ struct Notes {
     drill_wire: Option<Wire>,
     /// Whether a wall clock may ever have been wrong by more than a few milliseconds.
     clocks_differ: bool,
+    /// The largest error that a wall clock has had, of those below [`CLOCK_ERROR_MAX`].
+    clock_error: Duration,
     counts: Counts,
     is_done: bool,
 }
@@ -164,7 +169,10 @@ impl Run<'_> {
         while self.world.now() < until {
             if is_storm {
                 self.chaos.step(self.world)?;
-                self.shared.notes().clocks_differ |= self.world.has_wrong_clock();
+                let (mut notes, errors) = (self.shared.notes(), self.world.clock_errors());
+                notes.clocks_differ |= self.world.has_wrong_clock();
+                notes.clock_error =
+                    errors.filter(|error| *error < CLOCK_ERROR_MAX).fold(notes.clock_error, Duration::max);
             } else {
                 // As a supervisor does.
                 for end in self.world.ended() {

@@ -348,6 +348,11 @@ impl World {
         self.plan.drift_ppm > 100 || self.machines.iter().any(|machine| machine.skew.is_set())
     }
 
+    /// How far each machine's wall clock is skewed, in either direction.
+    pub fn clock_errors(&self) -> impl Iterator<Item = Duration> {
+        self.machines.iter().map(|machine| machine.skew.size())
+    }
+
     /// Whether a machine can be damaged permanently while a majority of its group stays intact.
     #[must_use]
     pub fn may_damage(&self, end: End) -> bool {

@@ -35,8 +35,8 @@ pub(crate) struct Cursor {
     pub(crate) resources: Vec<String>,
 }
 
-/// The time since the copy was last confirmed; `None` if there is no complete copy. A clock that was set back does not
-/// make a copy look fresh.
+/// The time since the copy was last confirmed; `None` if there is no complete copy. A clock that was set back makes a
+/// copy look fresh only while it shows about the time of that confirmation.
 #[must_use]
 pub fn age(state: &State, group: &GroupId, now_ms: u64) -> Option<Duration> {
     Some(Duration::from_millis(now_ms.abs_diff(confirmed_ms(state, group)?)))

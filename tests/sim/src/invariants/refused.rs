@@ -19,6 +19,8 @@ pub struct Moment {
     pub at: Duration,
     /// The start of the fault-free period, if that lasted until the response.
     pub calm_from: Option<Duration>,
+    /// How much longer a copy can count, because daemons tell its age by their wall clocks.
+    pub clock_error: Duration,
 }
 
 impl Moment {
@@ -37,7 +39,7 @@ impl Moment {
     /// Whether a copy that was last confirmed at that time is too old by now.
     #[must_use]
     pub fn outlives_copy(self, since: Duration) -> bool {
-        self.at >= since + COPY_AGE_MAX + SLACK
+        self.at >= since + COPY_AGE_MAX + SLACK + self.clock_error
     }
 }
 
@@ -113,7 +115,7 @@ mod tests {
             ("ben", 1, None, false),
         ];
         for (user, at, calm, holds) in table {
-            let moment = Moment { at: seconds(at), calm_from: calm.map(seconds) };
+            let moment = Moment { at: seconds(at), calm_from: calm.map(seconds), clock_error: Duration::ZERO };
             assert_eq!(entered(&model, user, "w", moment).is_ok(), holds, "{user} at {at}");
         }
     }

@@ -456,7 +456,8 @@ impl Actor {
 
     /// Call this after the response to a request that was sent at `at`.
     pub(super) fn moment(&self, at: Duration) -> Moment {
-        Moment { at, calm_from: self.shared.notes().calm_from }
+        let notes = self.shared.notes();
+        Moment { at, calm_from: notes.calm_from, clock_error: notes.clock_error }
     }
 
     pub(super) fn check(&self, promise: Result<(), Broken>) {
