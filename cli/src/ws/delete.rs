@@ -41,7 +41,9 @@ impl Delete {
         // Another workspace may take the name at any time.
         let uid = &workspace["metadata"]["uid"];
         kube.delete_with(&url, &json!({"preconditions": {"uid": uid}}))?;
-        let (began, is_orphan) = (Instant::now(), parent != "root" && !parent.contains(':'));
+        let conditions = items(&workspace["status"]["conditions"]);
+        let is_orphan = conditions.iter().any(|condition| condition["type"] == "ParentDeleted");
+        let began = Instant::now();
         let is_gone = loop {
             // A deleted parent is served only while it has an orphan.
             let now = match unless("NotFound", kube.get(&url)) {

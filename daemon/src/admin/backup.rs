@@ -74,10 +74,8 @@ impl Backups {
         let (subject, clusters) = subject(&state, options)?;
         let is_recursive = matches!(subject, Subject::Workspace { recursive: true, .. });
         let children = clusters.iter().flatten().filter(|_| is_recursive).flat_map(|id| state.tree().children(id));
-        let left_out: Vec<String> = children
-            .filter(|(_, id)| state.cluster(id).is_none())
-            .map(|(_, id)| state.tree().path(id).unwrap_or_else(|| id.to_string()))
-            .collect();
+        let left_out: Vec<String> =
+            children.filter(|(_, id)| state.cluster(id).is_none()).map(|(_, id)| state.tree().path_or_id(id)).collect();
         let head = Head {
             federation: self.config.federation.clone(),
             region: self.config.region.to_string(),

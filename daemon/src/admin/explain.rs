@@ -222,7 +222,7 @@ impl View<'_> {
     }
 
     fn path(&self, cluster: &ClusterId) -> String {
-        self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string())
+        self.state.tree().path_or_id(cluster)
     }
 
     fn qualified(&self, cluster: &ClusterId, name: &str) -> String {

@@ -272,8 +272,7 @@ impl Overview {
             let age_ms = milliseconds(copy::age(view, &group, self.clock.wall_ms())?);
             let lag_ms = api.as_ref().map_or(0, |api| milliseconds(api.lags().lag(view, &group)));
             let left_out = copy::left_out(view, &group);
-            let left_out_of =
-                copy::first_left_out(view, &group).map(|id| view.tree().path(&id).unwrap_or_else(|| id.to_string()));
+            let left_out_of = copy::first_left_out(view, &group).map(|id| view.tree().path_or_id(&id));
             let ends_users = has_mortal_users && view.owner_of_root() == Some(&group);
             Some(CopyStatus { group: group.to_string(), age_ms, age_ms_max, lag_ms, left_out, left_out_of, ends_users })
         };

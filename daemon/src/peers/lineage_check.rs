@@ -76,8 +76,12 @@ impl LineageCheck {
         let is_newer = self.api.compare_with(witness).await?;
 
         let state = self.home.read_linearizable().await?;
-        let absent = Vec::from_iter(state.absent_from(&copy).into_iter().map(|(id, _)| id));
-        let owners = if is_newer { Some(self.api.owners_at(witness, &absent).await?) } else { None };
+        let owners = if is_newer {
+            let absent = Vec::from_iter(state.absent_from(&copy).into_iter().map(|(id, _)| id));
+            Some(self.api.owners_at(witness, &absent).await?)
+        } else {
+            None
+        };
         let (findings, operations) = newer_rows(&state, witness, &copy, owners.as_ref());
         drop(state);
         self.api.add_findings(findings).await?;

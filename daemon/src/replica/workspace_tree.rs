@@ -81,7 +81,7 @@ pub(crate) fn walk(state: &State, path: &str, after: Option<&str>, nodes_max: us
 /// The live workspaces whose parent is deleted, has not arrived yet, or would have closed a cycle.
 fn orphans(state: &State) -> Vec<String> {
     let live = state.tree().iter().filter(|(id, node)| !node.row.deleted && id.as_str() != ROOT);
-    let orphans = live.filter(|(_, node)| node.parent.as_ref().is_none_or(|parent| !state.tree().is_live(parent)));
+    let orphans = live.filter(|(id, node)| node.parent.is_none() || state.tree().is_orphan(id));
     orphans.map(|(id, _)| state.tree().address(id)).collect()
 }
 

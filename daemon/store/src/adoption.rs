@@ -196,9 +196,7 @@ impl State {
     pub(crate) fn change_owners(&mut self, rows: Vec<(GroupId, Row)>, former: Vec<(GroupId, ClusterId)>) -> Changed {
         let mut changed = self.tree.put_all(rows);
         for (group, id) in former {
-            let more = self.tree.remove(&group, &id);
-            changed.nodes.extend(more.nodes);
-            changed.paths.extend(more.paths);
+            changed.merge(self.tree.remove(&group, &id));
             self.ignored.insert((group, id));
         }
         changed

@@ -199,10 +199,11 @@ impl Steps<'_> {
         }
         let before = self.state.format;
         self.state.format = before.max(to);
-        if before < format::WITH_OWNERS && to >= format::WITH_OWNERS {
+        let is_reached = |format| before < format && to >= format;
+        if is_reached(format::WITH_OWNERS) {
             self.state.settle_owners();
         }
-        if before < format::WITH_ORDERS && to >= format::WITH_ORDERS {
+        if is_reached(format::WITH_ORDERS) || is_reached(format::WITH_TOMBSTONE_EXPIRY) {
             let nodes = self.state.tree.orphans().cloned().collect();
             self.state.project(Changed { nodes, ..Changed::default() });
         }
@@ -444,13 +445,11 @@ impl State {
                     self.reservations.fulfil(&placement.parent, &placement.name, &row.id);
                 }
             }
-            let gone = removed.iter().map(|id| self.remove_row(group, id)).collect::<Vec<_>>();
-            let come = self.tree.put_all(rows.into_iter().map(|row| (group.clone(), row)));
-            let adopted = self.accept_adoption(&contested);
-            for changed in gone.into_iter().chain([come, adopted]) {
-                all.nodes.extend(changed.nodes);
-                all.paths.extend(changed.paths);
+            for id in &removed {
+                all.merge(self.remove_row(group, id));
             }
+            all.merge(self.tree.put_all(rows.into_iter().map(|row| (group.clone(), row))));
+            all.merge(self.accept_adoption(&contested));
         }
         self.tree.share(held);
         self.project(all);

@@ -138,7 +138,7 @@ impl State {
                 let limit = limits.of(measure);
                 let is_overdrawn = used > limit.saturating_add(limit / OVERDRAWN_SHARE);
                 if used.saturating_add(requested) > limit && !(demand.is_edit && is_overdrawn) {
-                    let path = self.tree.path(id).unwrap_or_else(|| id.to_string());
+                    let path = self.tree.path_or_id(id);
                     let excess = Excess { workspace: id.clone(), path, measure, used, requested, limit };
                     return Err(Refusal::OverBudget(Box::new(excess)));
                 }

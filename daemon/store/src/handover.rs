@@ -227,9 +227,9 @@ impl Steps<'_> {
 
     pub(crate) fn set_transit(&mut self, id: &ClusterId, transit: Option<Transit>) -> Result<(), Refusal> {
         let key = Transit::key(id);
-        match transit.map(|transit| record::put(&key, &transit)) {
-            Some(Operation::Put(key, draft)) => self.state.put_object(key, draft)?,
-            _ => self.state.remove_object(&key),
+        match transit.map(|transit| record::draft(&key, &transit)) {
+            Some(draft) => self.state.put_object(key, draft)?,
+            None => self.state.remove_object(&key),
         }
         Ok(())
     }

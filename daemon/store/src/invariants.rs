@@ -7,7 +7,7 @@ use hanse_tree::tree::Tree;
 use imbl::OrdMap;
 
 use crate::content::Content;
-use crate::key::Scope;
+use crate::key::{NAMESPACES, Scope};
 use crate::owned::Owned;
 use crate::state::{LOGICAL_CLUSTERS_PREFIX, ROOT, State};
 use crate::workspace::{WORKSPACES, is_inactive};
@@ -28,7 +28,7 @@ impl State {
         for (key, object) in &self.objects {
             assert!(object.revision() <= self.revision(), "{key:?} is from the future");
             assert_eq!(object.draft().place(), Some(object.draft().revision_at as usize), "{key:?}");
-            let ending = key.resource() == "namespaces" && object.deleting();
+            let ending = key.resource() == NAMESPACES && object.deleting();
             assert_eq!(self.ending_namespaces.contains(key), ending, "{key:?}");
             assert!(self.has_place_for(key), "{key:?} is not at home here");
             content.add(key, object.size(), object.revision());

@@ -59,10 +59,20 @@ impl State {
             }
         }
         let is_vacant = self.is_removed(owner) || heir.is_some_and(|heir| self.is_removed(heir));
-        let may_succeed = |group: &GroupId| (is_vacant || Some(group) == heir) && !self.is_removed(group);
-        let groups = self.others.iter().filter(|(group, _)| may_succeed(group) && !self.counts(group, id));
+        self.latest_ignored_row(id, epoch, |group, _| is_vacant || Some(group) == heir)
+    }
+
+    /// The ignored row with the highest epoch above `after`, among the eligible rows of groups that are not removed.
+    fn latest_ignored_row(
+        &self,
+        id: &ClusterId,
+        after: Epoch,
+        is_eligible: impl Fn(&GroupId, &Row) -> bool,
+    ) -> Option<(GroupId, Row)> {
+        let groups = self.others.iter().filter(|(group, _)| !self.counts(group, id) && !self.is_removed(group));
         let rows = groups.filter_map(|(group, documents)| Some((group.clone(), documents.get(id)?)));
-        rows.filter(|(_, row)| row.epoch > epoch).min_by_key(|(_, row)| Reverse(row.epoch))
+        let later = rows.filter(|(group, row)| row.epoch > after && is_eligible(group, row));
+        later.min_by_key(|(_, row)| Reverse(row.epoch))
     }
 
     /// Follows the chain of successors of each id to its end. The caller projects the result.
@@ -71,9 +81,7 @@ impl State {
         for id in ids.iter().filter(|_| !Mutant::HeirNeverBelieved.lives()) {
             // Each round raises the epoch, and no group's row is taken twice.
             while let Some((group, row)) = self.successor(id).filter(|_| !self.clusters.contains_key(id)) {
-                let changed = self.believe(group, row);
-                all.nodes.extend(changed.nodes);
-                all.paths.extend(changed.paths);
+                all.merge(self.believe(group, row));
             }
         }
         all
@@ -107,13 +115,8 @@ impl State {
         let mut changed = self.tree.remove(group, id);
         let Some(removed) = removed.filter(|_| self.format >= format::WITH_TOMBSTONE_EXPIRY) else { return changed };
 
-        let others = self.others.iter().filter(|(other, _)| !self.is_removed(other) && !self.counts(other, id));
-        let rows = others.filter_map(|(other, documents)| Some((other.clone(), documents.get(id)?)));
-        let later = rows.filter(|(_, row)| row.epoch > removed && row.custody.is_some());
-        if let Some((owner, row)) = later.max_by_key(|(_, row)| row.epoch) {
-            let Changed { nodes, paths } = self.believe(owner, row);
-            changed.nodes.extend(nodes);
-            changed.paths.extend(paths);
+        if let Some((owner, row)) = self.latest_ignored_row(id, removed, |_, row| row.custody.is_some()) {
+            changed.merge(self.believe(owner, row));
         }
         changed
     }

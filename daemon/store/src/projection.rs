@@ -12,7 +12,7 @@ use crate::format;
 use crate::key::Key;
 use crate::object::{Draft, Object};
 use crate::state::{ROOT, State};
-use crate::workspace::{Facts, WORKSPACES, completed, is_deleting, render, shard};
+use crate::workspace::{Facts, LostParent, WORKSPACES, completed, is_deleting, render, shard};
 
 impl State {
     /// Updates the Workspace objects of these nodes to match the tree. An object whose bytes stay the same gets no
@@ -159,7 +159,7 @@ impl State {
     pub(crate) fn rendered(&self, node: &Node, content: &[u8]) -> Option<Draft> {
         let (id, parent) = (&node.row.id, node.parent.as_ref()?);
         let base = self.region.as_ref().map_or("", |region| &region.url);
-        let path = self.tree.path(id).unwrap_or_else(|| id.to_string());
+        let path = self.tree.path_or_id(id);
         let facts = Facts {
             id,
             parent,
@@ -169,9 +169,18 @@ impl State {
             region: self.region_of(&node.owner),
             url: format!("{base}/clusters/{path}"),
             conflict: node.conflict.then(|| (&*node.claimed_name, self.tree.child(parent, &node.claimed_name))),
-            is_orphan: self.format >= format::WITH_ORDERS && self.tree.is_orphan(id),
+            lost_parent: self.lost_parent(id, parent),
         };
         Some(render(&facts, content))
+    }
+
+    /// What an orphan's Workspace says of its parent. Replicas of earlier formats must render the same bytes.
+    fn lost_parent(&self, id: &ClusterId, parent: &ClusterId) -> Option<LostParent> {
+        let (lost, first_format) = match self.tree.get(parent) {
+            Some(_) => (LostParent::Deleted, format::WITH_ORDERS),
+            None => (LostParent::WithoutRow, format::WITH_TOMBSTONE_EXPIRY),
+        };
+        (self.format >= first_format && self.tree.is_orphan(id)).then_some(lost)
     }
 
     /// The region of a group. A region's one group has the region's name.

@@ -48,8 +48,13 @@ pub fn decode<T: DeserializeOwned>(object: &Object) -> Option<T> {
 /// The value cannot be written as JSON.
 #[must_use]
 pub fn put(key: &Key, value: &impl Serialize) -> Operation {
+    Operation::Put(key.clone(), draft(key, value))
+}
+
+/// The object of a record.
+pub(crate) fn draft(key: &Key, value: &impl Serialize) -> Draft {
     let object = json!({"metadata": {"name": key.name()}, "spec": value});
-    Operation::Put(key.clone(), Draft::of(&object).expect("the object has metadata"))
+    Draft::of(&object).expect("the object has metadata")
 }
 
 /// The precondition that a record is still as in `state`, or still absent.

@@ -2,7 +2,7 @@
 //! the few values that differ.
 
 use crate::growth::COPY_PREFIX;
-use crate::key::Key;
+use crate::key::{Key, NAMESPACES};
 use crate::workspace::WORKSPACES;
 
 /// The placeholder for a value in a skeleton, and the terminator of each value in the list of values. JSON never
@@ -41,7 +41,7 @@ pub(crate) fn is_repeated(key: &Key, is_large: bool) -> bool {
         _ if is_large => false,
         "serviceaccounts" => key.name() == "default",
         "clusterrolebindings.rbac.authorization.k8s.io" => key.name() == "workspace-admin",
-        resource => matches!(resource, WORKSPACES | "namespaces" | "logicalclusters.core.kcp.io"),
+        resource => matches!(resource, WORKSPACES | NAMESPACES | "logicalclusters.core.kcp.io"),
     }
 }
 

@@ -34,8 +34,17 @@ pub(crate) struct Facts<'a> {
     pub(crate) url: String,
     /// On a name conflict: the name that it claimed, and the id of the workspace that has that name.
     pub(crate) conflict: Option<(&'a str, Option<&'a ClusterId>)>,
-    /// Whether its parent is deleted.
-    pub(crate) is_orphan: bool,
+    /// What has become of an orphan's parent.
+    pub(crate) lost_parent: Option<LostParent>,
+}
+
+/// What a region knows of an orphan's parent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LostParent {
+    /// It has the tombstone.
+    Deleted,
+    /// The tombstone is forgotten, or the parent's row has not arrived.
+    WithoutRow,
 }
 
 /// Renders the Workspace object.
@@ -64,8 +73,8 @@ pub(crate) fn render(facts: &Facts<'_>, content: &[u8]) -> Draft {
     spec.insert("URL".into(), facts.url.as_str().into());
     let created = created(&metadata);
     set_implied(&mut status, &created);
-    if facts.is_orphan {
-        add_condition(&mut status, parent_deleted(facts, &created));
+    if let Some(lost) = facts.lost_parent {
+        add_condition(&mut status, parent_deleted(facts, lost, &created));
     }
     set_conflict(&mut status, facts, &created);
     let deleting = metadata.contains_key("deletionTimestamp");
@@ -214,13 +223,19 @@ fn add_condition(status: &mut Map<String, Value>, condition: Value) {
     }
 }
 
-fn parent_deleted(Facts { parent, name, .. }: &Facts<'_>, created: &Value) -> Value {
+fn parent_deleted(Facts { parent, name, .. }: &Facts<'_>, lost: LostParent, created: &Value) -> Value {
+    let (status, reason, cause) = match lost {
+        LostParent::Deleted => ("True", "NotNamedByDeletion", "its parent was deleted without it"),
+        LostParent::WithoutRow => {
+            ("Unknown", "ParentUnknown", "its parent was deleted long ago, or this region has not heard of it yet")
+        }
+    };
     json!({
         "type": PARENT_DELETED,
-        "status": "True",
+        "status": status,
         "severity": "Warning",
-        "reason": "NotNamedByDeletion",
-        "message": format!("its parent was deleted without it: its path is {parent}:{name} until you move it below another workspace, or delete it"),
+        "reason": reason,
+        "message": format!("{cause}: its path is {parent}:{name} until you move it below another workspace, or delete it"),
         "lastTransitionTime": created,
     })
 }
@@ -408,7 +423,7 @@ mod tests {
             region: "eu",
             url: "https://127.0.0.1:6443/clusters/root:org".into(),
             conflict: conflict.map(|name| (name, Some(&winner))),
-            is_orphan: false,
+            lost_parent: None,
         };
         render(&facts, content)
     }

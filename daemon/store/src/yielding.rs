@@ -71,10 +71,10 @@ impl State {
     /// The workspaces whose objects this group has from before this lineage, and whose rows a copy lacks. Each has its epoch.
     #[must_use]
     pub fn absent_from(&self, copy: &Documents) -> Vec<(ClusterId, Epoch)> {
-        let at_home = self.living().filter_map(|id| Some(Row::clone(&self.tree.get(id)?.row)));
-        let packed = self.transits().into_iter().filter_map(|(id, _)| self.unopened_row(&id));
-        let absent = at_home.chain(packed).filter(|row| self.is_old(row) && copy.get(&row.id).is_none());
-        absent.map(|row| (row.id, row.epoch)).collect()
+        let packed = Vec::from_iter(self.transits().into_iter().filter_map(|(id, _)| self.unopened_row(&id)));
+        let at_home = self.living().filter_map(|id| Some(&*self.tree.get(id)?.row));
+        let absent = at_home.chain(&packed).filter(|row| self.is_old(row) && copy.get(&row.id).is_none());
+        absent.map(|row| (row.id.clone(), row.epoch)).collect()
     }
 
     /// What this group tells a new lineage of these workspaces.

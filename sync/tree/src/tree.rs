@@ -68,6 +68,14 @@ pub struct Changed {
     pub paths: BTreeSet<ClusterId>,
 }
 
+impl Changed {
+    /// Adds the nodes that a later update has affected.
+    pub fn merge(&mut self, later: Self) {
+        self.nodes.extend(later.nodes);
+        self.paths.extend(later.paths);
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Entry {
     node: Node,
@@ -181,22 +189,37 @@ impl Tree {
     /// than [`PATH_SEGMENTS_MAX`] segments; such a node can be reached by its id.
     #[must_use]
     pub fn path(&self, id: &ClusterId) -> Option<String> {
+        let (top, address) = self.top_and_address(id);
+        (*top == *ROOT && self.is_live(top)).then_some(address)
+    }
+
+    /// The path of a node, or its id if it has none.
+    #[must_use]
+    pub fn path_or_id(&self, id: &ClusterId) -> String {
+        self.path(id).unwrap_or_else(|| id.to_string())
+    }
+
+    /// The text by which [`Self::resolve`] finds a node: its path, which for an orphan begins with the id of its parent.
+    #[must_use]
+    pub fn address(&self, id: &ClusterId) -> String {
+        self.top_and_address(id).1
+    }
+
+    /// Follows the parents of live nodes upwards. Returns the id at which that ends, and the path from there.
+    fn top_and_address<'a>(&'a self, id: &'a ClusterId) -> (&'a ClusterId, String) {
         let mut segments = Vec::new();
-        let mut id = id;
-        while *id != *ROOT {
-            let node = self.get(id).filter(|node| !node.row.deleted)?;
+        let mut top = id;
+        while *top != *ROOT
+            && segments.len() < PATH_SEGMENTS_MAX - 1
+            && let Some(node) = self.get(top).filter(|node| !node.row.deleted)
+            && let Some(parent) = &node.parent
+        {
             segments.push(&*node.name);
-            id = node.parent.as_ref()?;
-            if segments.len() == PATH_SEGMENTS_MAX {
-                return None;
-            }
+            top = parent;
         }
-        if !self.is_live(id) {
-            return None;
-        }
-        segments.push(ROOT.as_str());
+        segments.push(top.as_str());
         segments.reverse();
-        Some(segments.join(":"))
+        (top, segments.join(":"))
     }
 
     /// The ancestors of a node from its parent upwards, deleted ones included, as far as they are known.
@@ -205,7 +228,7 @@ impl Tree {
         std::iter::successors(parent(id), move |id| parent(id))
     }
 
-    /// The live nodes whose parent is deleted. Scans every node.
+    /// The nodes for which [`Self::is_orphan`] holds. Scans every node.
     pub fn orphans(&self) -> impl Iterator<Item = &ClusterId> + '_ {
         self.nodes.keys().filter(|id| self.is_orphan(id))
     }
@@ -255,27 +278,12 @@ impl Tree {
         assert_eq!(self.lamport, self.highest_lamport(), "lamport");
     }
 
-    /// The text by which [`Self::resolve`] finds a node: its path, which for an orphan begins with the id of its parent.
-    #[must_use]
-    pub fn address(&self, id: &ClusterId) -> String {
-        let (mut segments, mut top) = (Vec::new(), id);
-        while segments.len() < PATH_SEGMENTS_MAX - 1
-            && let Some(node) = self.get(top).filter(|node| !node.row.deleted)
-            && let Some(parent) = &node.parent
-        {
-            segments.push(&*node.name);
-            top = parent;
-        }
-        segments.push(top.as_str());
-        segments.reverse();
-        segments.join(":")
-    }
-
-    /// Whether a node is live, and its parent is deleted.
+    /// Whether a node is live, and its parent is deleted or has no row. A row is missing after its tombstone is forgotten,
+    /// and before it has arrived.
     #[must_use]
     pub fn is_orphan(&self, id: &ClusterId) -> bool {
         let parent = self.get(id).filter(|node| !node.row.deleted).and_then(|node| node.parent.as_ref());
-        parent.and_then(|parent| self.get(parent)).is_some_and(|parent| parent.row.deleted)
+        parent.is_some_and(|parent| !self.is_live(parent))
     }
 
     /// Whether a node is known and not deleted. `root` is, without a row.

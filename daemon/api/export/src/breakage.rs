@@ -77,7 +77,7 @@ async fn find(
             continue;
         }
         if let Some(why) = check(&kinds, &parsed(&object.bytes()).unwrap_or_default()) {
-            let place = state.tree().path(&cluster).unwrap_or_else(|| key.cluster_str().to_owned());
+            let place = state.tree().path_or_id(&cluster);
             let name = [key.namespace(), key.name()].join("/");
             found.push(format!("{} in {place}: {why:.300}", name.trim_start_matches('/')));
         }

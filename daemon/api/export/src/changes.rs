@@ -165,11 +165,7 @@ impl<'a> Changes<'a> {
     }
 
     pub(super) fn set_path(&self, object: &mut Value) {
-        set_annotation(
-            object,
-            PATH_ANNOTATION,
-            &self.state.tree().path(self.cluster).unwrap_or_else(|| self.cluster.to_string()),
-        );
+        set_annotation(object, PATH_ANNOTATION, &self.state.tree().path_or_id(self.cluster));
     }
 }
 

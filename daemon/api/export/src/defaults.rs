@@ -118,7 +118,7 @@ fn are_bound(bindings: &[Value]) -> bool {
 
 /// Creates the default binding of an export unless it is already bound, and accepts the undecided claims.
 fn add(changes: &Changes<'_>, bindings: &mut Vec<Value>, DefaultExport { cluster, name }: &DefaultExport) {
-    let path = changes.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
+    let path = changes.state.tree().path_or_id(cluster);
     let mut new = system::default_binding(changes.cluster, (cluster.as_str(), &path), name);
     set_annotation(&mut new, PLATFORM_ROLES, "true");
     let (id, own) = (bound_export(&new), metadata::name(&new).to_owned());

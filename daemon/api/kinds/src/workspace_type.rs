@@ -57,7 +57,7 @@ pub fn region_urls(state: &State) -> BTreeSet<String> {
 
 /// Writes a type's path, and the addresses of its virtual workspaces.
 pub fn compute_status(object: &mut Value, state: &State, cluster: &ClusterId, urls: &BTreeSet<String>) {
-    set_annotation(object, PATH_ANNOTATION, &state.tree().path(cluster).unwrap_or_else(|| cluster.to_string()));
+    set_annotation(object, PATH_ANNOTATION, &state.tree().path_or_id(cluster));
     let name = metadata::name(object);
     let of_region = |url| {
         STAGES.map(|stage| json!({"url": format!("{url}{}{cluster}:{name}", stage.prefix), "type": stage.phase.to_lowercase()}))

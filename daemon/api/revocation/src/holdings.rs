@@ -98,7 +98,7 @@ fn is_served(state: &State, cluster: &ClusterId) -> bool {
 }
 
 fn holding(state: &State, cluster: &ClusterId, kind: HoldingKind, object: String) -> Holding {
-    Holding { workspace: state.tree().path(cluster).unwrap_or_else(|| cluster.to_string()), kind, role: None, object }
+    Holding { workspace: state.tree().path_or_id(cluster), kind, role: None, object }
 }
 
 fn grant(state: &State, key: &Key, object: &Arc<Object>, subject: &Subject) -> Option<Found> {

@@ -182,7 +182,7 @@ async fn ask(services: &Services, source: &Source, question: &Question) -> Resul
 
 fn item(state: &State, id: &ClusterId, figures: &Figures) -> Value {
     let mut item = json!({
-        "path": state.tree().path(id).unwrap_or_else(|| id.to_string()),
+        "path": state.tree().path_or_id(id),
         "cluster": id,
         "region": state.home_of(id),
         "objects": figures.of(By::Objects),

@@ -116,7 +116,7 @@ fn report(state: &State, id: &ClusterId, defaults: &Limits) -> Value {
             let entry = json!({"used": used, "limit": limit, "default": budget.of(measure).is_none()});
             measures.insert(measure.name().to_owned(), entry);
         }
-        let path = state.tree().path(holder).unwrap_or_else(|| holder.to_string());
+        let path = state.tree().path_or_id(holder);
         items.push(json!({"path": path, "cluster": holder.as_str(), "budgets": measures}));
     }
     json!({ "items": items })

@@ -225,7 +225,7 @@ pub(super) async fn make(
     let object = &redecode(call.kind, &object, FieldValidation::Ignore)?.value;
     let name = metadata::name(object);
     let view = call.home.read_local();
-    let path = view.tree().path(parent).unwrap_or_else(|| parent.to_string());
+    let path = view.tree().path_or_id(parent);
     let new = NewCluster {
         id,
         path: &format!("{path}:{name}"),

@@ -98,7 +98,7 @@ pub async fn get(call: &Call<'_>, sender: &Sender<'_>) -> Result<Response, ApiEr
 
 /// The refusal for a home that has lost its objects. No retry helps.
 fn lost(state: &State, id: &ClusterId) -> ApiError {
-    let path = state.tree().path(id).unwrap_or_else(|| id.to_string());
+    let path = state.tree().path_or_id(id);
     let message = format!(
         "your home workspace has lost its objects, because its region was removed or restored: ask an administrator of \
          the federation to restore it (`hanse restore workspace --from FILE --to {path}`), or to delete it (`hanse ws \

@@ -28,9 +28,9 @@ pub fn deleted_parent(state: &State, id: ClusterId, request: &Request) -> Option
     // A creation waits for a parent that is not known: its row may be on the way.
     let creates =
         matches!(&request.kind, RequestKind::Resource(path) if path.verb == Verb::Create && path.name.is_none());
-    let is_gone = state.tree().get(&id).map_or(!creates, |node| node.row.deleted);
-    let has_orphans = is_gone && state.tree().children(&id).next().is_some();
-    (is_served && has_orphans && request.service().is_empty())
+    let awaits_row = creates && state.tree().get(&id).is_none();
+    let has_orphans = state.tree().children(&id).next().is_some_and(|(_, child)| state.tree().is_orphan(child));
+    (is_served && has_orphans && !awaits_row && request.service().is_empty())
         .then(|| ClusterLocation { cluster: id, group: state.group().clone() })
 }
 
@@ -69,7 +69,7 @@ pub(super) fn expect_nothing_whole_below(state: &State, id: &ClusterId, subject:
     if !state.is_content_lost(id) || Mutant::LostParentDeleted.lives() {
         return Ok(());
     }
-    let path = |id: &ClusterId| state.tree().path(id).unwrap_or_else(|| id.to_string());
+    let path = |id: &ClusterId| state.tree().path_or_id(id);
     let mut whole = state.whole_descendants(id);
     let named: Vec<String> = whole.by_ref().take(NAMED_MAX).map(path).collect();
     if named.is_empty() {

@@ -146,7 +146,7 @@ impl<'a> Resolver<'a> {
     async fn at(&mut self, cluster: &ClusterId, name: &str) -> Result<Option<Type>, ApiError> {
         let policy = self.known(cluster).await?.definitions();
         let spec = policy.workspace_type(name).map(|object| Arc::new(TypeSpec::of(&as_pinned(&self.state, object))));
-        let path = || self.state.tree().path(cluster).unwrap_or_else(|| cluster.to_string());
+        let path = || self.state.tree().path_or_id(cluster);
         Ok(spec.map(|spec| Type { cluster: cluster.clone(), path: path(), name: name.to_owned(), spec }))
     }
 

@@ -49,7 +49,7 @@ impl Request {
 
         let (head, state) = restore::read(file, None).map_err(|error| error.to_string())?;
         let id = self.find(&head, &state)?;
-        let path = state.tree().path(&id).unwrap_or_else(|| id.to_string());
+        let path = state.tree().path_or_id(&id);
         let subject = Subject::Workspace { path, cluster: id.to_string(), recursive: false };
         let head = Head { subject, workspaces: 1, objects: state.saved_objects(&id), ..head };
         replace(file, &head, &state, id).map_err(|error| format!("{error}: free some space on the daemon's disk"))

@@ -86,7 +86,7 @@ fn loss_of<'a>(losses: &'a mut BTreeMap<ClusterId, Loss>, state: &State, cluster
 
 /// A logical cluster's path, or its id if it has none.
 pub(super) fn path_of(state: &State, cluster: &ClusterId) -> String {
-    state.tree().path(cluster).unwrap_or_else(|| cluster.to_string())
+    state.tree().path_or_id(cluster)
 }
 
 /// Workspaces come last: the permissions and policies of their parent decide about them.

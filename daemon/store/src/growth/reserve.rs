@@ -166,7 +166,7 @@ impl MemoryReserve {
                 _ => left - left / 4,
             };
             if growth + bytes > share || (depth == 0 && self.is_oversized(state, account)) {
-                let path = state.tree().path(account).unwrap_or_else(|| account.to_string());
+                let path = state.tree().path_or_id(account);
                 return Err(NoRoom { holder: self.holder.clone(), path: Some(path) });
             }
             parent_growth = growth;

@@ -16,7 +16,7 @@ use crate::reservation::Reservation;
 use crate::restored::cluster_of;
 use crate::state::{ROOT, State};
 use crate::transit::{DOORS, PARCEL_PREFIX, Phase, scope};
-use crate::txn::{Operation, Refusal};
+use crate::txn::Refusal;
 
 /// The object of a parcel that holds what is no object at home.
 #[derive(Debug, Serialize, Deserialize)]
@@ -91,10 +91,9 @@ impl Steps<'_> {
 
     fn put_label(&mut self, row: &Row, reservations: Vec<(String, ClusterId, u64)>) -> Result<(), Refusal> {
         let encoded = row.encode().map_err(|error| too_large(&error))?;
-        match record::put(&label_key(&row.id), &Label { row: STANDARD.encode(encoded), reservations }) {
-            Operation::Put(key, draft) => self.state.put_object(key, draft),
-            _ => Ok(()),
-        }
+        let key = label_key(&row.id);
+        let draft = record::draft(&key, &Label { row: STANDARD.encode(encoded), reservations });
+        self.state.put_object(key, draft)
     }
 
     /// Checks that the objects are a parcel for this group from this epoch, so that [`Steps::open`] cannot fail.
@@ -143,9 +142,8 @@ impl Steps<'_> {
             self.state.ending_clusters.extend(cluster.deleting.then(|| id.clone()));
         }
         let mut changed = self.state.believe(self.state.group.clone(), row.clone());
-        let later = self.state.follow_heirs(std::slice::from_ref(&id));
-        changed.nodes.extend(later.nodes.into_iter().chain([id]));
-        changed.paths.extend(later.paths);
+        changed.merge(self.state.follow_heirs(std::slice::from_ref(&id)));
+        changed.nodes.insert(id);
         self.state.project(changed);
         self.rows.push(row);
         Ok(())

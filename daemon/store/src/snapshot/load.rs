@@ -16,7 +16,7 @@ use crate::chunk::{Body, Chunk};
 use crate::content::{Changes, Content};
 use crate::format::{self, TooNew};
 use crate::history::{History, HistoryLimits};
-use crate::key::{Key, Scope};
+use crate::key::{Key, NAMESPACES, Scope};
 use crate::object::{Draft, Object, Relations};
 use crate::reservation::{RESERVATIONS_MAX, Reservation};
 use crate::restored::Restored;
@@ -333,7 +333,7 @@ impl Loading {
         };
 
         state.owned.replace(&key, None, Some(&object));
-        if deleting && key.resource() == "namespaces" {
+        if deleting && key.resource() == NAMESPACES {
             state.ending_namespaces.insert(key.clone());
         }
         state.index_phase(&key, Some(&object));

@@ -1,6 +1,7 @@
 //! A deletion takes the workspaces that stood below its workspace when the order was given, and no others.
 
 use hanse_store::deletion::ORDER_NAMES_MAX;
+use hanse_store::format::WITH_TOMBSTONE_EXPIRY;
 use hanse_store::machine::Machine;
 use hanse_store::txn::{Operation, Refusal};
 
@@ -118,4 +119,24 @@ fn orphans_get_their_condition_when_their_group_is_raised() {
     assert!(!is_orphan(&us, "org", "team"), "replicas of an older version show none");
     raise(&mut us);
     assert!(is_orphan(&us, "org", "team"));
+}
+
+#[test]
+fn a_parent_without_a_row_shows_as_unknown_from_format_8_until_its_row_arrives() {
+    let [mut eu, mut us] = ["eu", "us"].map(raised);
+    done(&mut eu, txn(vec![create("org", "root", "org")]));
+    deliver(&eu, &mut us);
+    done(&mut us, txn(vec![create("team", "org", "team")]));
+
+    let mut ap = machine("ap");
+    done(&mut ap, txn(vec![Operation::RaiseFormat { to: WITH_TOMBSTONE_EXPIRY - 1, roster: 0 }]));
+    deliver(&us, &mut ap);
+    assert!(!is_orphan(&ap, "org", "team"), "replicas of an older version show none");
+
+    raise(&mut ap);
+    let condition = &workspace(&ap, "org", "team").unwrap()["status"]["conditions"][0];
+    assert_eq!([&condition["type"], &condition["status"]], ["ParentDeleted", "Unknown"]);
+
+    deliver(&eu, &mut ap);
+    assert!(!is_orphan(&ap, "org", "team"));
 }

@@ -88,7 +88,7 @@ impl Update<'_> {
             self.add_former_members(event, (older, role));
         }
         let is_needed = has_entry || older.is_some_and(|older| concerns_aggregation(older, role));
-        !is_needed || self.set_aggregations(event, role)
+        !is_needed || self.set_aggregations_at(event, role)
     }
 
     /// Gives an entry to each ClusterRole that a new aggregation rule shuts out. An older version of it may have labels that
@@ -102,13 +102,14 @@ impl Update<'_> {
             let role = access_fields(&key, &object).filter(|role| !has_entry && is_shut_out(role, versions));
             let Some(mut role) = role else { continue };
 
-            let fits = self.set_aggregations(event, &mut role);
+            let fits = self.set_aggregations_at(event, &mut role);
             let version = if fits { Version::of(Some(role)) } else { Version::TooLarge };
             self.changed.insert(entry_key, Entry { key, revision: object.revision(), version, at_ms: self.at_ms });
         }
     }
 
-    fn set_aggregations(&mut self, event: &Event, role: &mut Value) -> bool {
+    /// Gives a ClusterRole the aggregation rules that its workspace had at an event.
+    fn set_aggregations_at(&mut self, event: &Event, role: &mut Value) -> bool {
         let rules = self.aggregations.entry(event.key.cluster()).or_insert_with(|| aggregations_at(self.state, event));
         set_aggregations(role, rules.as_ref())
     }

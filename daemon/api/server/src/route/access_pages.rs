@@ -87,7 +87,7 @@ pub(super) async fn enterable<'a>(
             let Some(group) = state.home_of(id).filter(|group| !skipped.contains(*group)) else { continue };
             let policy = || services.policies.held_whole(state, id);
             if user.is_administrator() || policy().is_some_and(|policy| Rights::of(user, &policy).may_enter()) {
-                found.push((state.tree().path(id).unwrap_or_else(|| id.to_string()), id.clone(), group));
+                found.push((state.tree().path_or_id(id), id.clone(), group));
             }
         }
         if slice.len() < SLICE {
@@ -173,7 +173,7 @@ pub(super) async fn my_exports(services: &Services, user: &User, query: &Query) 
             let [binds, serves] = [Action::bind(name), content].map(|action| Rights::of(user, &policy).grant(&action));
             let is_wanted = binds && may != "serve" || serves && may != "bind";
             let Some(export) = policy.object(EXPORTS, name).filter(|_| is_wanted) else { continue };
-            let path = state.tree().path(&id).unwrap_or_else(|| id.to_string());
+            let path = state.tree().path_or_id(&id);
             let [resources, claims] = ["resources", "permissionClaims"].map(|list| items(&export["spec"][list]));
             if !resources.iter().map(resource_name).chain([format!("{path}:{name}")]).any(|own| paging.finds(&own)) {
                 continue;

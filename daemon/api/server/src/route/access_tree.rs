@@ -42,7 +42,7 @@ pub(super) async fn respond(services: &Services, user: &User, query: &Query) -> 
     let mut top = None;
     if !under.is_empty() {
         let located = look(&state, &ClusterText::new(under)?);
-        let path = located.map(|own| state.tree().path(&own.cluster).unwrap_or_else(|| own.cluster.to_string()));
+        let path = located.map(|own| state.tree().path_or_id(&own.cluster));
         top = all.iter().find(|entry| Some(&entry.0) == path.as_ref()).cloned();
         all.retain(|entry| path.as_ref().is_some_and(|path| is_below(&entry.0, path)));
     }

@@ -229,7 +229,7 @@ fn warnings(state: &State, target: &RegionView) -> Vec<String> {
 }
 
 fn path(state: &State, id: &ClusterId) -> String {
-    state.tree().path(id).unwrap_or_else(|| id.to_string())
+    state.tree().path_or_id(id)
 }
 
 fn command(state: &State, id: &ClusterId) -> String {

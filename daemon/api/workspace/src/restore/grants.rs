@@ -91,7 +91,7 @@ impl Grants {
         let revoked: Vec<&Key> = self.0.iter().filter(is_revoked).map(|(key, _)| key).collect();
         let line = |key: &&Key| {
             let kind = KINDS.into_iter().find(|(resource, _)| *resource == key.resource()).unwrap_or_default().1;
-            let path = state.tree().path(&key.cluster()).unwrap_or_else(|| key.cluster_str().to_owned());
+            let path = state.tree().path_or_id(&key.cluster());
             let slash = if key.namespace().is_empty() { "" } else { "/" };
             format!("revoked in {path} since, and back in its copy: {kind} {}{slash}{}", key.namespace(), key.name())
         };
