@@ -6,7 +6,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use hanse_base::id::{DaemonId, GroupId, LogIndex};
+use hanse_base::id::{ClusterId, DaemonId, GroupId, LogIndex};
 use hanse_raft::machine::{Machine, MachineError, Snapshot};
 use hanse_raft::status::Leadership;
 use hanse_store::state::State;
@@ -96,6 +96,11 @@ impl Observer {
     /// Records the removal of a region that has no daemon left.
     pub fn note_removal(&self, group: &GroupId) {
         self.seen().owners.removed(group);
+    }
+
+    /// See [`Owners::rewinds`].
+    pub fn note_rewind(&self, id: &ClusterId) {
+        self.seen().owners.rewinds(id);
     }
 
     /// Records the takeover of a run.

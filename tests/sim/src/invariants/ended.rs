@@ -13,6 +13,8 @@ use crate::client::objects::json_of;
 pub const INVITATION: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
 /// The label by which a role is aggregated into another.
 pub const LABEL: &str = "example.org/part-of";
+/// A second label of such a role.
+pub const TIER: &str = "example.org/tier";
 
 /// What gives access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,11 +35,16 @@ pub enum CredentialKind {
     AggregatedRules,
     /// The first of two selectors in the aggregation rule of a ClusterRole.
     AggregationSelector,
+    /// An aggregated ClusterRole whose member loses the [`TIER`] while no rule reads it. The rule then demands it.
+    RelabelledMember,
+    /// An aggregated ClusterRole that excludes the [`LABEL`]. It gets an unrelated rule, and a role then loses that label.
+    /// Only the older rule together with the newer labels would give access.
+    ExcludingRule,
 }
 
 impl CredentialKind {
     /// All kinds.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Account,
         Self::Namespace,
         Self::BoundToken,
@@ -46,6 +53,8 @@ impl CredentialKind {
         Self::Invitation,
         Self::AggregatedRules,
         Self::AggregationSelector,
+        Self::RelabelledMember,
+        Self::ExcludingRule,
     ];
 }
 
@@ -78,12 +87,32 @@ impl Credential {
             CredentialKind::RoleBinding => ("rolebindings.rbac.authorization.k8s.io", "default"),
             CredentialKind::ClusterRoleBinding => (CLUSTER_ROLE_BINDINGS, ""),
             CredentialKind::Invitation => (AGENTS, ""),
-            CredentialKind::AggregatedRules | CredentialKind::AggregationSelector => (CLUSTER_ROLES, ""),
+            CredentialKind::AggregatedRules
+            | CredentialKind::AggregationSelector
+            | CredentialKind::RelabelledMember
+            | CredentialKind::ExcludingRule => (CLUSTER_ROLES, ""),
         };
         Some(json_of(&get(resource, namespace, &self.name)?.bytes()))
     }
 
-    fn is_in_force(&self, object: &Value) -> bool {
+    /// The name of the ClusterRole that an aggregated one selects.
+    #[must_use]
+    pub fn member_name(name: &str) -> String {
+        format!("part-of-{name}")
+    }
+
+    /// Whether the first selector of an aggregated ClusterRole matches the labels of its member.
+    fn selects_member(&self, aggregated: &Value, state: &State) -> Option<bool> {
+        let key = Key::new(CLUSTER_ROLES, &ClusterId::new(&self.workspace).ok()?, "", &Self::member_name(&self.name));
+        let labels = json_of(&state.get(&key.ok()?)?.bytes())["metadata"]["labels"].take();
+        let selector = &aggregated["aggregationRule"]["clusterRoleSelectors"][0];
+
+        let has_demanded = selector["matchLabels"].as_object()?.iter().all(|(key, value)| labels[key] == *value);
+        let excluded = selector["matchExpressions"][0]["key"].as_str();
+        Some(has_demanded && excluded.is_none_or(|key| labels[key].is_null()))
+    }
+
+    fn is_in_force(&self, object: &Value, state: &State) -> bool {
         match self.kind {
             CredentialKind::Account | CredentialKind::Namespace | CredentialKind::BoundToken => {
                 object["metadata"]["uid"] == self.uid
@@ -94,6 +123,9 @@ impl Credential {
             }
             CredentialKind::AggregatedRules => object["metadata"]["labels"][LABEL].is_string(),
             CredentialKind::AggregationSelector => object["aggregationRule"]["clusterRoleSelectors"][1].is_object(),
+            CredentialKind::RelabelledMember | CredentialKind::ExcludingRule => {
+                self.selects_member(object, state) == Some(true)
+            }
         }
     }
 }
@@ -103,7 +135,7 @@ impl Credential {
 /// # Errors
 /// One of the ended credentials is in force.
 pub fn stay_ended<'a>(mut ended: impl Iterator<Item = &'a Credential>, state: &State) -> Result<(), Broken> {
-    match ended.find(|one| one.object(state).is_some_and(|object| one.is_in_force(&object))) {
+    match ended.find(|one| one.object(state).is_some_and(|object| one.is_in_force(&object, state))) {
         Some(Credential { workspace, kind, name, .. }) => {
             broken("ended", format!("the {kind:?} {name} of workspace {workspace} has ended, and is in force again"))
         }

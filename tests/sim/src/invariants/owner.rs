@@ -22,6 +22,9 @@ pub struct Owners {
     groups: BTreeMap<GroupId, Lineage>,
     /// The workspaces whose move has ever begun, or whose tombstone was passed on or restored over.
     moved: BTreeSet<ClusterId>,
+    /// The workspaces of whose moves a restore has brought back a part. Only [`Owners::at_rest`] judges them: a restored
+    /// source has the workspace until it is compared, and a restored target may have lost the objects.
+    rewound: BTreeSet<ClusterId>,
     /// The steps of moves that groups have taken, in order.
     pub steps: Vec<(GroupId, Handover)>,
 }
@@ -58,6 +61,11 @@ impl Owners {
     pub fn begins(&mut self, lineage: &GroupId, state: &State) -> Result<(), Broken> {
         self.groups.insert(state.group().clone(), Lineage { name: lineage.clone(), index: 0, state: state.clone() });
         self.check()
+    }
+
+    /// Records that a region is about to be restored from a backup that was taken during a workspace's move.
+    pub fn rewinds(&mut self, id: &ClusterId) {
+        self.rewound.insert(id.clone());
     }
 
     /// Records that a group's region was removed, and has no daemon left.
@@ -117,7 +125,7 @@ impl Owners {
     }
 
     fn check(&self) -> Result<(), Broken> {
-        for id in &self.moved {
+        for id in self.moved.difference(&self.rewound) {
             let serving = self.serving(id);
             if serving.len() > 1 {
                 return broken("owner", format!("{id} is served by {serving:?}"));

@@ -10,7 +10,7 @@ use hanse_store::format::WITH_REVOCATIONS;
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
-use crate::invariants::ended::{Credential, CredentialKind, INVITATION, LABEL};
+use crate::invariants::ended::{Credential, CredentialKind, INVITATION, LABEL, TIER};
 use crate::invariants::refused::SPREAD;
 use crate::tenants::actor::Actor;
 use crate::tenants::model::Id;
@@ -143,16 +143,22 @@ impl Actor {
                 "regions": [region_name(region).as_str()],
             }}),
             CredentialKind::AggregatedRules => {
-                let mut sum = selecting(&[name]);
-                sum["metadata"]["name"] = format!("sum-of-{name}").into();
-                self.done_in(region, "POST", (id, CLUSTER_ROLES), sum).await?;
+                self.create_sum(region, id, name).await?;
                 member(name)
             }
             CredentialKind::AggregationSelector => {
-                let mut member = member(name);
-                member["metadata"]["name"] = format!("part-of-{name}").into();
-                self.done_in(region, "POST", (id, CLUSTER_ROLES), member).await?;
+                self.create_member(region, id, name).await?;
                 selecting(&[name, "kept"])
+            }
+            CredentialKind::RelabelledMember => {
+                self.create_member(region, id, name).await?;
+                selecting(&[name])
+            }
+            CredentialKind::ExcludingRule => {
+                self.create_member(region, id, name).await?;
+                self.create_sum(region, id, name).await?;
+                let excluded = json!([{"key": LABEL, "operator": "DoesNotExist"}]);
+                aggregating(&[json!({"matchLabels": {TIER: name}, "matchExpressions": excluded})])
             }
         };
         object["metadata"]["name"] = name.into();
@@ -169,6 +175,19 @@ impl Actor {
         stored["metadata"]["uid"].as_str().map(str::to_owned)
     }
 
+    /// Creates the ClusterRole that aggregates the members with this value of the [`LABEL`].
+    async fn create_sum(&mut self, region: usize, id: &str, name: &str) -> Option<()> {
+        let mut sum = selecting(&[name]);
+        sum["metadata"]["name"] = format!("sum-of-{name}").into();
+        self.done_in(region, "POST", (id, CLUSTER_ROLES), sum).await.map(drop)
+    }
+
+    async fn create_member(&mut self, region: usize, id: &str, name: &str) -> Option<()> {
+        let mut member = member(name);
+        member["metadata"]["name"] = Credential::member_name(name).into();
+        self.done_in(region, "POST", (id, CLUSTER_ROLES), member).await.map(drop)
+    }
+
     /// Ends all credentials of one workspace, and sometimes deletes the workspace at once.
     async fn end_credentials(&mut self) -> Option<()> {
         let is_calm = self.moment(self.now()).calm_from.is_some_and(|calm| calm <= self.now());
@@ -180,9 +199,8 @@ impl Actor {
 
         let is_due = |one: &mut Tracked| one.credential.workspace == id && one.stage == Stage::InForce;
         for Tracked { credential, has_moved, .. } in Vec::from_iter(self.credentials.extract_if(.., is_due)) {
-            let (method, body, verb) = ending(credential.kind);
-            let (sent, rest) = (self.now(), format!("{}/{}", collection(credential.kind), credential.name));
-            if self.done_in(region, method, (&id, &rest), body).await.is_some() {
+            let sent = self.now();
+            if let Some(verb) = self.end(region, &credential).await {
                 let is_bound_abroad = has_moved && credential.kind == CredentialKind::BoundToken;
                 self.credentials.push(Tracked { credential, region, has_moved, stage: Stage::Ended(sent) });
                 self.count(if is_bound_abroad { "end a bound token after a move" } else { verb });
@@ -193,6 +211,16 @@ impl Actor {
         self.count("delete a workspace right after a revocation");
         Some(())
     }
+
+    /// Ends a credential. Returns the verb that counts it.
+    async fn end(&mut self, region: usize, credential: &Credential) -> Option<&'static str> {
+        let (requests, verb) = ending(credential);
+        for (method, name, body) in requests {
+            let rest = format!("{}/{name}", collection(credential.kind));
+            self.done_in(region, method, (&credential.workspace, &rest), body).await?;
+        }
+        Some(verb)
+    }
 }
 
 /// Whether a state has the whole journal of a region.
@@ -201,15 +229,18 @@ fn has_journal(state: &State, region: usize) -> bool {
     *state.group() == group || (copy::exists(state, &group) && copy::has_whole_journal(state, &group))
 }
 
-/// A ClusterRole with this value of the [`LABEL`].
+/// A ClusterRole with this value of the [`LABEL`] and of the [`TIER`].
 fn member(value: &str) -> Value {
     let rules = json!([{"verbs": ["list"], "apiGroups": [""], "resources": ["secrets"]}]);
-    json!({"metadata": {"labels": {LABEL: value}}, "rules": rules})
+    json!({"metadata": {"labels": {LABEL: value, TIER: value}}, "rules": rules})
 }
 
 /// A ClusterRole that aggregates the members with these values.
 fn selecting(values: &[&str]) -> Value {
-    let selectors = Vec::from_iter(values.iter().map(|value| json!({"matchLabels": {LABEL: value}})));
+    aggregating(&Vec::from_iter(values.iter().map(|value| json!({"matchLabels": {LABEL: value}}))))
+}
+
+fn aggregating(selectors: &[Value]) -> Value {
     json!({"aggregationRule": {"clusterRoleSelectors": selectors}})
 }
 
@@ -221,23 +252,36 @@ fn collection(kind: CredentialKind) -> &'static str {
         CredentialKind::RoleBinding => "apis/rbac.authorization.k8s.io/v1/namespaces/default/rolebindings",
         CredentialKind::ClusterRoleBinding => "apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
         CredentialKind::Invitation => "apis/mounts.hanse.dev/v1alpha1/clusteragents",
-        CredentialKind::AggregatedRules | CredentialKind::AggregationSelector => CLUSTER_ROLES,
+        CredentialKind::AggregatedRules
+        | CredentialKind::AggregationSelector
+        | CredentialKind::RelabelledMember
+        | CredentialKind::ExcludingRule => CLUSTER_ROLES,
     }
 }
 
-/// The method and the body of the request that ends a credential, and the verb that counts it.
-fn ending(kind: CredentialKind) -> (&'static str, Value, &'static str) {
+/// The requests that end a credential, each with method, object name and body, and the verb that counts them.
+fn ending(Credential { kind, name, .. }: &Credential) -> (Vec<(&'static str, String, Value)>, &'static str) {
+    let delete = || vec![("DELETE", name.clone(), Value::Null)];
+    let patch = |body: Value| ("PATCH", name.clone(), body);
+    let without = |label: &str| json!({"metadata": {"labels": {label: null}}});
+    let take_from_member = |label: &str| ("PATCH", Credential::member_name(name), without(label));
+
     match kind {
-        CredentialKind::Account => ("DELETE", Value::Null, "delete a service account"),
-        CredentialKind::Namespace => ("DELETE", Value::Null, "delete a namespace"),
-        CredentialKind::BoundToken => ("DELETE", Value::Null, "end a bound token"),
-        CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => ("DELETE", Value::Null, "delete a binding"),
+        CredentialKind::Account => (delete(), "delete a service account"),
+        CredentialKind::Namespace => (delete(), "delete a namespace"),
+        CredentialKind::BoundToken => (delete(), "end a bound token"),
+        CredentialKind::RoleBinding | CredentialKind::ClusterRoleBinding => (delete(), "delete a binding"),
         CredentialKind::Invitation => {
-            ("PATCH", json!({"spec": {"tokenHash": "b".repeat(64)}}), "invite an agent again")
+            (vec![patch(json!({"spec": {"tokenHash": "b".repeat(64)}}))], "invite an agent again")
         }
-        CredentialKind::AggregatedRules => {
-            ("PATCH", json!({"metadata": {"labels": {LABEL: null}}}), "take a role out of an aggregation")
+        CredentialKind::AggregatedRules => (vec![patch(without(LABEL))], "take a role out of an aggregation"),
+        CredentialKind::AggregationSelector => (vec![patch(selecting(&["kept"]))], "narrow an aggregation rule"),
+        CredentialKind::RelabelledMember => {
+            let stricter = aggregating(&[json!({"matchLabels": {LABEL: name, TIER: name}})]);
+            (vec![take_from_member(TIER), patch(stricter)], "demand a label that a member has lost")
         }
-        CredentialKind::AggregationSelector => ("PATCH", selecting(&["kept"]), "narrow an aggregation rule"),
+        CredentialKind::ExcludingRule => {
+            (vec![patch(selecting(&["kept"])), take_from_member(LABEL)], "replace a rule that excludes a label")
+        }
     }
 }

@@ -1,19 +1,31 @@
 //! Moves of tenants' workspaces between regions. Grants, bindings and Secrets must be the same afterwards.
 
+use std::mem::discriminant;
 use std::time::Duration;
 
 use hanse_base::id::ClusterId;
+use hanse_store::state::State;
+use hanse_store::transit::{Phase, Transit};
 use serde_json::Value;
 
 use crate::client::moves::order;
 use crate::invariants::broken;
-use crate::tenants::actor::{Actor, Outcome};
+use crate::observer::Observer;
+use crate::tenants::actor::{Actor, Backup, Outcome};
 use crate::tenants::model::Workspace;
 use crate::tenants::standby::Standby;
 use crate::world::{group_of, region_name};
 
 /// A move that is asked for again and again ends within this time of the last fault.
 const MOVE_MAX: Duration = Duration::from_secs(45);
+
+/// The state of a move's source or target in one phase.
+#[derive(Clone)]
+struct Stage {
+    region: usize,
+    phase: Phase,
+    state: State,
+}
 
 impl Actor {
     /// Always false in a run without moves.
@@ -44,13 +56,34 @@ impl Actor {
         self.done("POST", (&id, "move?dryRun=All"), order(to)).await?;
         // The model does not know what a restore from before a move leaves to the operator.
         (self.backups[one.region], self.backups[to]) = (None, None);
+
+        let cluster = ClusterId::new(&id).ok()?;
+        let observer = self.observer.clone();
+        let mut stages = Vec::new();
+        tokio::select! {
+            biased;
+            arrival = self.insist_on_move(&id, to) => arrival?,
+            () = collect_stages(&observer, &cluster, [one.region, to], &mut stages) => {}
+        }
+        let moved = self.model.workspaces.get_mut(&id)?;
+        (moved.region, moved.may_move) = (to, false);
+
+        match self.disaster_dice.below(4) {
+            0 => self.restore_into_move(&cluster, &stages).await,
+            1 => self.back_up_region(one.region).await,
+            2 => self.delete_after_move(&id, one.region).await,
+            _ => Some(()),
+        }
+    }
+
+    async fn insist_on_move(&mut self, id: &str, to: usize) -> Option<()> {
         let begun = self.now();
         loop {
-            if let Outcome::Done(standing) = self.send("POST", (&id, "move"), order(to)).await
+            if let Outcome::Done(standing) = self.send("POST", (id, "move"), order(to)).await
                 && standing["phase"] == "Settled"
                 && standing["region"] == region_name(to).as_str()
             {
-                break;
+                return Some(());
             }
             if self.moment(begun).calm_from.is_some_and(|calm| self.now() > calm.max(begun) + MOVE_MAX) {
                 self.check(broken("live", format!("workspace {id} does not arrive in region {to}")));
@@ -58,12 +91,52 @@ impl Actor {
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        let moved = self.model.workspaces.get_mut(&id)?;
-        (moved.region, moved.may_move) = (to, false);
-        if self.disaster_dice.happens(500_000) {
-            self.back_up_region(one.region).await;
-        }
+    }
+
+    /// Restores the source or the target of the move that has just ended, from a backup of one of its stages.
+    async fn restore_into_move(&mut self, id: &ClusterId, stages: &[Stage]) -> Option<()> {
+        // Its takeover is the disaster of a region with a standby.
+        (!stages.is_empty() && self.standby.is_none()).then_some(())?;
+        let Stage { region, phase, state } = self.disaster_dice.pick(stages).clone();
+        let mut then = self.model.without_witnesses();
+        let moved = then.workspaces.get_mut(id.as_str())?;
+        let is_target = moved.region == region;
+        // The source has dropped its parcel, so only a whole one at the target has the objects.
+        moved.is_lost = matches!(phase, Phase::Receiving { .. });
+        let taken = self.now();
+
+        self.await_calm().await?;
+        self.observer.note_rewind(id);
+        self.backups[region] = Some(Backup { state, then, taken });
+        self.restore_region(region).await?;
+        self.backups[region] = None;
+        // A source that reaches nobody serves the workspace. The model does not know what becomes of such writes.
+        self.await_calm().await?;
+        self.count(if is_target {
+            "restore a target from during a move"
+        } else {
+            "restore a source from during a move"
+        });
         Some(())
+    }
+
+    /// Waits until every region has had the time to learn of all changes. Returns `None` if the run ends first.
+    async fn await_calm(&mut self) -> Option<()> {
+        let begun = self.now();
+        while !self.moment(self.now()).is_calm_since(begun) {
+            (!self.concurrency[0].is_over()).then_some(())?;
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        self.note_calm();
+        Some(())
+    }
+
+    /// Prepares the history that [`Actor::restore_former_home`] needs.
+    async fn delete_after_move(&mut self, id: &str, former: usize) -> Option<()> {
+        self.back_up_region(former).await?;
+        let one = self.model.workspaces.get(id)?.clone();
+        let uid = self.uid_of(one.region, id, &one).await?;
+        self.delete_through(one.region, (id, &uid), &one).await
     }
 
     /// Restores a region from a backup that tells of the departure of a workspace which all regions have forgotten since.
@@ -89,5 +162,20 @@ impl Actor {
         self.backups[former] = None;
         self.count(if is_lost { "restore a former home without the last one" } else { "restore a former home" });
         Some(())
+    }
+}
+
+/// Collects the first state of each phase of a move in these regions. Never returns.
+async fn collect_stages(observer: &Observer, id: &ClusterId, regions: [usize; 2], stages: &mut Vec<Stage>) {
+    loop {
+        for region in regions {
+            let Some(state) = observer.owners(|owners| owners.state(&group_of(region)).cloned()) else { continue };
+            let Some(Transit { phase, .. }) = state.transit(id) else { continue };
+            let is_known = |stage: &Stage| stage.region == region && discriminant(&stage.phase) == discriminant(&phase);
+            if !stages.iter().any(is_known) {
+                stages.push(Stage { region, phase, state });
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
