@@ -86,7 +86,7 @@ pub(crate) fn additions(binding: Option<&Value>) -> [Option<Role>; 3] {
             .into_iter()
             .map(|((group, verbs), resources)| Rule { resources, ..on(&verbs.join(" "), group, "") });
         let rules: Vec<Rule> = rules.collect();
-        (!rules.is_empty()).then_some(Role { rules, aggregates_to: Some(rank) })
+        (!rules.is_empty()).then_some(Role { rules, aggregates_to: std::array::from_fn(|target| target >= rank) })
     })
 }
 

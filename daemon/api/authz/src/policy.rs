@@ -13,7 +13,7 @@ use imbl::{OrdMap, OrdSet};
 use serde_json::Value;
 
 use crate::identity::Identity;
-use crate::role::{AGGREGATED, Role, RoleBinding, RoleKind};
+use crate::role::{AGGREGATED, DEFAULT_MEMBERS, Role, RoleBinding, RoleKind};
 use crate::rule::Rule;
 use crate::{defaults, platform};
 use hanse_api_kinds::logical_cluster::LOGICAL_CLUSTERS;
@@ -177,7 +177,7 @@ impl Policy {
             ROLES | CLUSTER_ROLES => {
                 let role = object.map(|object| Arc::new(Role::of(&object)));
                 if namespace.is_empty() {
-                    let addition = role.as_ref().filter(|role| role.aggregates_to.is_some()).cloned();
+                    let addition = role.as_ref().filter(|role| role.aggregates_to.contains(&true)).cloned();
                     replace(&mut self.additions, name, addition);
                 }
                 let added = role.as_deref().map(Role::bytes);
@@ -304,8 +304,22 @@ impl Policy {
             RoleKind::Default => None,
         };
         let rank = AGGREGATED.iter().position(|name| stored.is_none() && *name == binding.role);
-        let additions = layers.filter(move |_| rank.is_some()).flat_map(|own| own.additions.values());
-        let added = additions.filter(move |role| role.aggregates_to <= rank).flat_map(|role| &role.rules);
-        Some(stored.or_else(|| defaults::role(&binding.role))?.iter().chain(added))
+        let own = if rank.is_some() { &[] } else { stored.or_else(|| defaults::role(&binding.role))? };
+        Some(own.iter().chain(rank.into_iter().flat_map(move |rank| aggregated_rules(layers.clone(), rank))))
     }
+}
+
+/// The rules of a role of [`AGGREGATED`] that is not stored. It has its members, and the role before it. A stored role that
+/// replaces one of those counts only by its own labels and rules.
+fn aggregated_rules<'a>(
+    layers: impl Iterator<Item = &'a Policy> + Clone,
+    rank: usize,
+) -> impl Iterator<Item = &'a Rule> {
+    let is_stored = |name: &str| layers.clone().any(|policy| policy.cluster_wide.roles.contains_key(name));
+    let first = (0..rank).rfind(|lower| is_stored(AGGREGATED[*lower])).map_or(0, |lower| lower + 1);
+    let members = DEFAULT_MEMBERS.map(|name| defaults::role(name).filter(|_| !is_stored(name)));
+
+    let additions = layers.flat_map(|policy| policy.additions.values());
+    let added = additions.filter(move |role| role.aggregates_to[first..=rank].contains(&true));
+    members.into_iter().take(rank + 1).skip(first).flatten().flatten().chain(added.flat_map(|role| &role.rules))
 }

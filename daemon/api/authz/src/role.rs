@@ -12,19 +12,23 @@ use crate::rule::Rule;
 /// The aggregated default roles. Each includes those before it.
 pub(crate) const AGGREGATED: [&str; 3] = ["view", "edit", "admin"];
 
+/// The default member of each of them.
+pub(crate) const DEFAULT_MEMBERS: [&str; 3] =
+    ["system:aggregate-to-view", "system:aggregate-to-edit", "system:aggregate-to-admin"];
+
 /// A Role or a ClusterRole.
 #[derive(Debug)]
 pub(crate) struct Role {
     pub(crate) rules: Vec<Rule>,
-    /// The index of the first role in [`AGGREGATED`] that this role's labels aggregate it into.
-    pub(crate) aggregates_to: Option<usize>,
+    /// For each role in [`AGGREGATED`], whether this one is among its own members.
+    pub(crate) aggregates_to: [bool; 3],
 }
 
 impl Role {
     pub(crate) fn of(object: &Value) -> Self {
         let adds_to =
             |role| metadata::label(object, &format!("rbac.authorization.k8s.io/aggregate-to-{role}")) == Some("true");
-        Self { rules: Rule::list(&object["rules"]), aggregates_to: AGGREGATED.into_iter().position(adds_to) }
+        Self { rules: Rule::list(&object["rules"]), aggregates_to: AGGREGATED.map(adds_to) }
     }
 
     /// An estimate of the memory that it takes in a policy.
