@@ -62,7 +62,7 @@ impl Tree {
     /// A [`ClientError`]: no daemon responds, the daemon refuses, a page cannot be parsed, or pagination makes no
     /// progress.
     pub(crate) fn fetch(client: &Client, path: &str) -> Result<Self, ClientError> {
-        let (mut tree, orphans) = Self::walk(client, path)?;
+        let (mut tree, orphans) = Self::walk(client, path.strip_prefix(':').unwrap_or(path))?;
         for path in orphans {
             tree.append_orphan(Self::walk(client, &path)?.0);
         }

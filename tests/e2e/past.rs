@@ -210,6 +210,7 @@ async fn the_backup_of_a_workspace_revives_no_token_and_no_grant() -> Result<()>
              hanse backup workspace root:$name -q --to $name.backup
              [ $name != moved ] || hanse ws move root:moved --region eu --unpin
              k delete secret anchor; k delete sa ended; hanse revoke eve edit root:$name
+             k patch clusterrole system:aggregate-to-view -p '{"rules": []}'
            done"#,
         &[],
     ))?;
@@ -231,6 +232,7 @@ async fn the_backup_of_a_workspace_revives_no_token_and_no_grant() -> Result<()>
                  hanse restore workspace --from $name.backup --to root:$name --region us; await k --token $(cat $name.kept) auth whoami
                  whoami ended | grep 'must be logged in'; whoami bound | grep 'must be logged in'
                  k get secret anchor --as ann; k get secret anchor --as eve 2>&1 | grep Forbidden
+                 k get configmaps --as ann 2>&1 | grep Forbidden
                done"#,
             &[],
         ),
@@ -274,9 +276,10 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     shell.run(&works(
         "set -e; hanse ws create shop --region us; hanse ws move root:shop --region ap --unpin
          hanse ws create org --region ap; for name in kept gone; do hanse ws create root:org:$name --region us; done
+         hanse ws create twice --region us
          hanse backup region -q --region us --to us.backup; hanse ws delete :root:org --recursive
-         at ap-1 root delete ws shop; hanse ws create shop --region eu
-         at eu-1 root:shop create configmap living",
+         at ap-1 root delete ws shop; hanse ws move root:twice --region ap --unpin; hanse backup region -q --region ap --to ap.backup
+         at ap-1 root delete ws twice; for name in twice shop; do hanse ws create $name --region eu; at eu-1 root:$name create configmap living; done",
         &[],
     ))?;
     shell.run(&works(
@@ -288,15 +291,25 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     lose(&mut federation, &shell, "us-1", &restore).await?;
 
     shell.run(&works(
-        "set -e; for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; [ $(at $daemon root get ws -o name | wc -l) = 1 ]; done",
+        "set -e; for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; [ $(at $daemon root get ws -o name | wc -l) = 3 ]; done",
         &["living"],
     ))?;
     // The children are back as orphans of a parent that no region knows.
     shell.run(&works(
         r"set -e; org=$(hanse review --region us | sed -n 's/^ *\([a-z0-9]*\):kept: the workspace was deleted.*/\1/p')
-          hanse ws move :$org:kept --to :root:kept; hanse ws delete :$org:gone; [ $(hanse review --region us | grep -c 'was deleted') = 1 ]
+          hanse tree :$org:kept; hanse ws move :$org:kept --to :root:kept; hanse ws delete :$org:gone; [ $(hanse review --region us | grep -c 'was deleted') = 2 ]
           at eu-1 root:kept get namespace default",
         &[":gone is deleted"],
+    ))?;
+
+    // The last home has the same workspace in its backup.
+    let restore = works("hansed restore --from ap.backup --config $data/ap-1/hansed.toml", &[]);
+    lose(&mut federation, &shell, "ap-1", &restore).await?;
+    shell.run(&works(
+        r#"set -e; at ap-1 root:twice get configmap living; listed() { at $1 root get ws -o jsonpath='{..spec.cluster} {..labels.region}'; }
+           agree() { [ "$(listed ap-1)" = "$(listed eu-1)" ]; }; await agree; hanse review --region ap
+           hanse backup parcel $(at ap-1 root get ws -o jsonpath='{.items[-1].spec.cluster}') --region ap --drop"#,
+        &["a restore of region us has brought it back"],
     ))?;
     end(federation)
 }

@@ -12,6 +12,7 @@ use hanse_store::home::{CommitError, Home, commit};
 use hanse_store::state::State;
 use hanse_store::transit::{Phase, Transit};
 use hanse_store::txn::{Operation, Txn};
+use hanse_tree::row::Row;
 use serde_json::{Value, json};
 
 use crate::status::RegionStatus;
@@ -135,9 +136,11 @@ pub(crate) fn kept_parcels(state: &State) -> Vec<String> {
     kept.take(NAMED_MAX).map(|(id, _)| id.to_string()).collect()
 }
 
-/// Whether a workspace has arrived since a parcel of this epoch was packed. It may be deleted and forgotten by now.
+/// Whether a workspace has arrived since a parcel of this epoch was packed. It may be deleted and forgotten by now, or be back
+/// at a former home.
 fn is_outdated(state: &State, id: &ClusterId, epoch: Epoch) -> bool {
-    state.tree().get(id).is_none_or(|node| node.row.epoch > epoch)
+    let is_back = |row: &Row| row.heir().is_none_or(|heir| heir == state.group());
+    state.tree().get(id).is_none_or(|node| node.row.epoch > epoch || is_back(&node.row))
 }
 
 /// Deletes a kept parcel. The leader discards what one transaction leaves.

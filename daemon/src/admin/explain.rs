@@ -116,6 +116,7 @@ pub(crate) async fn explain(
     statuses: &FederationStatus,
     path: &str,
 ) -> Result<Explanation, String> {
+    let path = path.strip_prefix(':').unwrap_or(path);
     let unknown = || format!("there is no workspace {path} here: look at `hanse tree` for those that are");
     let id = state.resolve(path).filter(|id| !id.as_str().starts_with("system:")).ok_or_else(unknown)?;
     let home = state.home_of(&id).ok_or_else(unknown)?;

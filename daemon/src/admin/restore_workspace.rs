@@ -250,7 +250,9 @@ impl Restorer {
             let path = source.file.clone();
             let reading = tokio::task::spawn_blocking(move || objects(&path, rank, &sender));
             let mut batch = Batch::default();
-            while let Some((key, bytes)) = read.recv().await {
+            let implied = source.filter.implied().filter(|(key, _)| Rank::of(key) == rank);
+            let mut implied = Vec::from_iter(implied.map(|(key, bytes)| (key.clone(), bytes.to_vec().into())));
+            while let Some((key, bytes)) = read.recv().await.or_else(|| implied.pop()) {
                 let Some(bytes) = source.filter.apply(&key, &bytes) else { continue };
                 let (key, draft) = plan.object(&key, &bytes).map_err(|error| error.to_string())?;
                 if batch.push(key, draft) {
@@ -415,7 +417,10 @@ fn stage_id(seed: ClusterId, vacancies: &Vacancies, filter: &BackupFilter) -> Cl
     let seed = vacancies.kept.iter().fold(seed, |seed, (id, epoch)| {
         derived_id(&[seed.as_str().as_bytes(), id.as_str().as_bytes(), &epoch.0.to_le_bytes()])
     });
-    filter.left_out().fold(seed, |seed, key| derived_id(&[seed.as_str().as_bytes(), key.as_bytes()]))
+    filter
+        .left_out()
+        .chain(filter.implied().map(|(key, _)| key))
+        .fold(seed, |seed, key| derived_id(&[seed.as_str().as_bytes(), key.as_bytes()]))
 }
 
 /// Renames the descendants whose names are taken below a parent that keeps its id. Returns a line for each.

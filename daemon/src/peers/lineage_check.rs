@@ -77,7 +77,7 @@ impl LineageCheck {
 
         let state = self.home.read_linearizable().await?;
         let owners = if is_newer {
-            let absent = Vec::from_iter(state.absent_from(&copy).into_iter().map(|(id, _)| id));
+            let absent = Vec::from_iter(state.absent_from(&copy).into_iter().map(|row| row.id));
             Some(self.api.owners_at(witness, &absent).await?)
         } else {
             None
@@ -153,9 +153,19 @@ pub(super) fn newer_rows(
     let can_yield = state.format() >= WITH_YIELDING;
     for yielding in state.yieldings(copy, newer) {
         findings.extend(match (&yielding, can_yield) {
-            (Yielding::ClaimLast(id), _) => {
-                let text = "the workspace was deleted, and is back with its objects and grants";
-                Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
+            (Yielding::ClaimLast(id) | Yielding::Remain(id), _) => {
+                let mut text = "the workspace was deleted, and is back with its objects and grants".to_owned();
+                // Without its tombstone, nobody knows where it has been.
+                if copy.get(id).is_none() {
+                    text.push_str("; if it had another home in between, repeat the revocations of that time");
+                }
+                Some(Finding::undecided(Some(id.clone()), witness, text))
+            }
+            (Yielding::Withdraw(id, owner), _) => {
+                let text = format!(
+                    "the workspace was deleted, and a restore of region {owner} has brought it back: the objects of this region are a parcel"
+                );
+                Some(Finding::undecided(Some(id.clone()), witness, text))
             }
             (Yielding::Forget(_) | Yielding::Depart(..), _) => None,
             (Yielding::Follow(id, _), _) if has_same_place(state, copy, id) => None,

@@ -437,7 +437,7 @@ impl State {
             for id in &removed {
                 self.ignored.remove(&(group.clone(), id.clone()));
             }
-            let ignored = rows.extract_if(.., |row| !self.accept_row(group, &row.id));
+            let ignored = rows.extract_if(.., |row| !self.accept_row(group, row));
             let mut contested: Vec<ClusterId> = ignored.map(|row| row.id).collect();
             contested.extend(rows.iter().filter(|row| row.heir().is_some()).map(|row| row.id.clone()));
             for row in &rows {

@@ -10,6 +10,7 @@
 //! highest counts ([`crate::adoption`]). A former home keeps its row, so a group that was away follows the chain.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use hanse_base::id::Epoch;
 use hanse_base::id::{ClusterId, GroupId};
@@ -19,6 +20,7 @@ use hanse_tree::tree::Changed;
 
 use crate::format;
 use crate::state::{ROOT, State};
+use crate::yielding::last_lamport;
 
 impl State {
     /// The rows that claim another group's id, by their group and that id. Leaves out both sides of a move or adoption.
@@ -59,20 +61,18 @@ impl State {
             }
         }
         let is_vacant = self.is_removed(owner) || heir.is_some_and(|heir| self.is_removed(heir));
-        self.latest_ignored_row(id, epoch, |group, _| is_vacant || Some(group) == heir)
+        self.latest_ignored_row(id, |group, row| row.epoch > epoch && (is_vacant || Some(group) == heir))
     }
 
-    /// The ignored row with the highest epoch above `after`, among the eligible rows of groups that are not removed.
+    /// The ignored row with the highest epoch, among the eligible rows of groups that are not removed.
     fn latest_ignored_row(
         &self,
         id: &ClusterId,
-        after: Epoch,
         is_eligible: impl Fn(&GroupId, &Row) -> bool,
     ) -> Option<(GroupId, Row)> {
         let groups = self.others.iter().filter(|(group, _)| !self.counts(group, id) && !self.is_removed(group));
         let rows = groups.filter_map(|(group, documents)| Some((group.clone(), documents.get(id)?)));
-        let later = rows.filter(|(group, row)| row.epoch > after && is_eligible(group, row));
-        later.min_by_key(|(_, row)| Reverse(row.epoch))
+        rows.filter(|(group, row)| is_eligible(group, row)).min_by_key(|(_, row)| Reverse(row.epoch))
     }
 
     /// Follows the chain of successors of each id to its end. The caller projects the result.
@@ -108,21 +108,29 @@ impl State {
     /// Takes a group's row out of the tree. The caller projects the result.
     ///
     /// Former homes forget their rows before the last home does. So a group that continues from an older state may find no
-    /// chain of heirs to the latest row. That one counts when the row before it goes, unless that is a tombstone.
+    /// chain of heirs to the latest row. That one counts when the row before it goes. After a tombstone, only a row counts
+    /// that a restore has brought back: that has claimed its name again.
     pub(crate) fn remove_row(&mut self, group: &GroupId, id: &ClusterId) -> Changed {
-        let removed =
-            self.tree.get(id).filter(|node| node.owner == *group && !node.row.deleted).map(|node| node.row.epoch);
+        let removed = self.tree.get(id).filter(|node| node.owner == *group).map(|node| Arc::clone(&node.row));
         let mut changed = self.tree.remove(group, id);
         let Some(removed) = removed.filter(|_| self.format >= format::WITH_TOMBSTONE_EXPIRY) else { return changed };
 
-        if let Some((owner, row)) = self.latest_ignored_row(id, removed, |_, row| row.custody.is_some()) {
+        let is_next = |row: &Row| {
+            if removed.deleted {
+                is_at_home(row) && last_lamport(row) > last_lamport(&removed)
+            } else {
+                is_at_home(row) || (row.epoch > removed.epoch && row.custody.is_some())
+            }
+        };
+        if let Some((owner, row)) = self.latest_ignored_row(id, |_, row| is_next(row)) {
             changed.merge(self.believe(owner, row));
         }
         changed
     }
 
     /// Decides whether an incoming row enters the tree. Records it as ignored otherwise.
-    pub(crate) fn accept_row(&mut self, group: &GroupId, id: &ClusterId) -> bool {
+    pub(crate) fn accept_row(&mut self, group: &GroupId, row: &Row) -> bool {
+        let id = &row.id;
         if self.format < format::WITH_OWNERS || Mutant::AnyRowCounts.lives() {
             return true;
         }
@@ -130,6 +138,9 @@ impl State {
         let owner = self.believed(id).map(|(owner, _)| owner);
         if is_rowless || owner.map_or(id.as_str() == ROOT, |owner| owner != group) {
             self.ignored.insert((group.clone(), id.clone()));
+        } else if owner.is_none() && is_at_home(row) && self.format >= format::WITH_TOMBSTONE_EXPIRY {
+            // The row before it was ignored in favour of one that is forgotten now.
+            self.ignored.remove(&(group.clone(), id.clone()));
         }
         self.counts(group, id)
     }
@@ -159,4 +170,9 @@ impl State {
             self.ignored.insert((group, id));
         }
     }
+}
+
+/// Whether a row places its workspace in the tree, and names no heir.
+fn is_at_home(row: &Row) -> bool {
+    row.heir().is_none() && !row.placements.is_empty()
 }

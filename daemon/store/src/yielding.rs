@@ -6,6 +6,7 @@
 //! | was deleted | is back, and claims its name after all other claims |
 //! | is forgotten, and the workspace was between two regions | is back in the same way when its parcel opens |
 //! | is forgotten, after a move away and a deletion there | is forgotten again. While its last home keeps the tombstone, objects here become a parcel |
+//! | is forgotten, and a restore of a former home has brought the workspace back | stays there. The objects here become a parcel |
 //!
 //! Lamport timestamps order the placements. A new lineage continues them at its first revision, which is above every
 //! timestamp of the lost one. So no copy undoes a rename that the new lineage has made.
@@ -40,10 +41,24 @@ pub enum Yielding {
     Forget(ClusterId),
     /// The workspace has left this group, and that one has its latest row. The objects here go to the operator.
     Depart(ClusterId, GroupId),
+    /// The workspace was deleted, and that group has brought an earlier epoch of it back. As [`Yielding::Depart`], but no chain
+    /// of heirs leads there, so the row here goes.
+    Withdraw(ClusterId, GroupId),
+    /// The workspace was deleted, and this lineage has renamed or moved it since. It keeps that place.
+    Remain(ClusterId),
 }
 
-/// The groups whose rows count in another group's tree, with the epochs of those rows.
-pub type Owners = BTreeMap<ClusterId, (GroupId, Epoch)>;
+/// The rows that count in another group's tree.
+pub type Owners = BTreeMap<ClusterId, Owner>;
+
+/// The row that counts for one id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owner {
+    group: GroupId,
+    epoch: Epoch,
+    /// The Lamport timestamp of its last placement.
+    placed: Option<u64>,
+}
 
 impl State {
     /// What another group's copy of this group's rows demands. `newer` is given if the copy is newer than this state, and has
@@ -61,6 +76,9 @@ impl State {
             if is_deleted && seen >= placed {
                 return Some(Yielding::ClaimLast(id.clone()));
             }
+            if is_deleted && !self.is_old(own) && self.is_inherited(own) {
+                return self.returning(own);
+            }
             let places = Row { content: Packed::default(), custody: None, ..row };
             (seen > placed).then(|| places.encode().ok()).flatten().map(|row| Yielding::Follow(id.clone(), row.into()))
         };
@@ -68,33 +86,54 @@ impl State {
         self.living().filter_map(yielding).chain(forgotten).collect()
     }
 
-    /// The workspaces whose objects this group has from before this lineage, and whose rows a copy lacks. Each has its epoch.
+    /// The rows of the workspaces whose objects this group has from before this lineage, and that a copy lacks.
     #[must_use]
-    pub fn absent_from(&self, copy: &Documents) -> Vec<(ClusterId, Epoch)> {
+    pub fn absent_from(&self, copy: &Documents) -> Vec<Row> {
         let packed = Vec::from_iter(self.transits().into_iter().filter_map(|(id, _)| self.unopened_row(&id)));
         let at_home = self.living().filter_map(|id| Some(&*self.tree.get(id)?.row));
-        let absent = at_home.chain(&packed).filter(|row| self.is_old(row) && copy.get(&row.id).is_none());
-        absent.map(|row| (row.id.clone(), row.epoch)).collect()
+        at_home.chain(&packed).filter(|row| self.is_inherited(row) && copy.get(&row.id).is_none()).cloned().collect()
     }
 
     /// What this group tells a new lineage of these workspaces.
     pub fn owners(&self, ids: impl Iterator<Item = ClusterId>) -> Owners {
-        ids.filter_map(|id| self.believed(&id).map(|(owner, epoch)| (id.clone(), (owner.clone(), epoch)))).collect()
+        let owner = |id: &ClusterId| {
+            let (group, epoch) = self.believed(id)?;
+            Some(Owner {
+                group: group.clone(),
+                epoch,
+                placed: self.tree.get(id).and_then(|node| last_lamport(&node.row)),
+            })
+        };
+        ids.filter_map(|id| Some((id.clone(), owner(&id)?))).collect()
     }
 
     /// A newer copy lacks a row only because this group has forgotten it, after the workspace's deletion. Such a row must
-    /// not take its name back, and must not count here while the other groups believe a later one.
+    /// not take its name back, and must not count here while the other groups believe another one.
     fn forgotten(&self, copy: &Documents, owners: &Owners) -> Vec<Yielding> {
         let departed = self.own.rows().filter(|row| self.has_left(row) && copy.get(&row.id).is_none());
-        let absent = self.absent_from(copy).into_iter().filter_map(|(id, epoch)| {
-            match owners.get(&id).filter(|(owner, _)| *owner != self.group) {
-                None => Some(Yielding::ClaimLast(id)),
-                Some((owner, later)) if *later > epoch => Some(Yielding::Depart(id, owner.clone())),
-                // The workspace is just arriving here.
-                Some(_) => None,
+        let absent = self.absent_from(copy).into_iter().filter_map(|row| {
+            let Some(owner) = owners.get(&row.id).filter(|owner| owner.group != self.group) else {
+                return self.returning(&row);
+            };
+            // The source of a move has no placement that its target lacks. Without a later one, the workspace is just arriving.
+            let inherited =
+                row.placements.iter().map(|placement| placement.lamport).filter(|at| *at < self.first_lamport());
+            if owner.epoch > row.epoch {
+                Some(Yielding::Depart(row.id, owner.group.clone()))
+            } else {
+                (owner.placed > inherited.max()).then(|| Yielding::Withdraw(row.id.clone(), owner.group.clone()))
             }
         });
         departed.map(|row| Yielding::Forget(row.id)).chain(absent).collect()
+    }
+
+    /// What becomes of a workspace that is back after its deletion. `None` if it has claimed its name last already.
+    fn returning(&self, row: &Row) -> Option<Yielding> {
+        if self.is_old(row) {
+            Some(Yielding::ClaimLast(row.id.clone()))
+        } else {
+            (!has_last_claim(row)).then(|| Yielding::Remain(row.id.clone()))
+        }
     }
 
     fn living(&self) -> impl Iterator<Item = &ClusterId> {
@@ -103,9 +142,8 @@ impl State {
 
     /// Whether a row of this group tells of a move before this lineage, and no parcel here is still to be opened for it.
     fn has_left(&self, row: &Row) -> bool {
-        let has_arrived_since = row.custody.as_ref().is_some_and(|custody| custody.arrived.0 >= self.first_lamport());
         let is_over = !self.counts(&self.group, &row.id) || self.unopened_row(&row.id).is_none();
-        row.heir().is_some() && self.is_old(row) && !has_arrived_since && is_over
+        row.heir().is_some() && self.is_old(row) && !self.has_arrived_since(row) && is_over
     }
 
     /// The row in a whole parcel, unless this group has seen that the target has opened it.
@@ -116,6 +154,17 @@ impl State {
             _ => false,
         };
         self.parcel_row(id).filter(|_| is_unopened)
+    }
+
+    /// Whether the workspace was here before this lineage, also if that has renamed it since.
+    fn is_inherited(&self, row: &Row) -> bool {
+        let was_placed_before =
+            row.placements.first().is_some_and(|placement| placement.lamport < self.first_lamport());
+        self.is_old(row) || (was_placed_before && !self.has_arrived_since(row))
+    }
+
+    fn has_arrived_since(&self, row: &Row) -> bool {
+        row.custody.as_ref().is_some_and(|custody| custody.arrived.0 >= self.first_lamport())
     }
 
     /// Whether a row was last placed before this lineage.
@@ -148,6 +197,8 @@ impl Steps<'_> {
             Yielding::ClaimLast(id) => self.claim_last(&id),
             Yielding::Forget(id) => self.forget_departure(&id),
             Yielding::Depart(id, heir) => self.depart(&id, heir),
+            Yielding::Withdraw(id, owner) => self.withdraw_row(&id, owner),
+            Yielding::Remain(_) => Ok(()),
         }
     }
 
@@ -195,6 +246,17 @@ impl Steps<'_> {
         self.set_transit(id, Some(Transit { epoch, peer: heir, at_ms: self.time_ms, phase: Phase::Kept }))
     }
 
+    fn withdraw_row(&mut self, id: &ClusterId, owner: GroupId) -> Result<(), Refusal> {
+        self.depart(id, owner)?;
+        let has_departed =
+            self.state.cluster(id).is_none() && self.state.transit(id).is_some_and(|it| it.phase == Phase::Kept);
+        if has_departed && self.state.own.get(id).is_some() {
+            self.rows.retain(|row| row.id != *id);
+            self.state.forget_own_row(id);
+        }
+        Ok(())
+    }
+
     fn placed_row_at_home(&self, id: &ClusterId) -> Option<Row> {
         let node = self.state.cluster(id).and(self.state.tree.get(id))?;
         Some(Row::clone(&node.row)).filter(|row| !row.placements.is_empty())
@@ -209,8 +271,7 @@ impl Steps<'_> {
         }
         let holder = state.tree.child(&last.parent, &last.name).and_then(|holder| state.tree.get(holder));
         let is_taken = holder.is_some_and(|holder| match holder.row.placements.as_slice() {
-            // A last claim repeats the place before it.
-            [.., before, claim] if (&before.parent, &before.name) == (&claim.parent, &claim.name) => false,
+            _ if has_last_claim(&holder.row) => false,
             [.., claim] if holder.owner == state.group => claim.lamport >= state.first_lamport(),
             // Without a reservation, the holder may have lost against this very row.
             [.., claim] => claim.reserved && claim.lamport >= last.lamport,
@@ -232,7 +293,12 @@ impl Steps<'_> {
     }
 }
 
-fn last_lamport(row: &Row) -> Option<u64> {
+/// Whether a row's last placement is a [last claim](Steps::last_claim). That repeats the place before it.
+fn has_last_claim(row: &Row) -> bool {
+    matches!(row.placements.as_slice(), [.., before, claim] if (&before.parent, &before.name) == (&claim.parent, &claim.name))
+}
+
+pub(crate) fn last_lamport(row: &Row) -> Option<u64> {
     row.placements.last().map(|placement| placement.lamport)
 }
 

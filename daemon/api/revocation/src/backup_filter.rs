@@ -78,6 +78,12 @@ impl BackupFilter {
         self.journals.apply(key, newer.map_or(Cow::Borrowed(bytes), Cow::Owned))
     }
 
+    /// The defaults and shared roles that have lost something since, and that the backup does not store. After
+    /// [`BackupFilter::keep`], treat them as further objects of the backup.
+    pub fn implied(&self) -> impl Iterator<Item = (&Key, &[u8])> {
+        self.journals.implied()
+    }
+
     /// The keys of the objects that are left out.
     pub fn left_out(&self) -> impl Iterator<Item = &Key> {
         self.journals.left_out()

@@ -59,6 +59,8 @@ pub(crate) struct Narrowing {
     pub(crate) change: Change,
     /// Completes a sentence that begins with the object's kind and name.
     pub(crate) description: String,
+    /// A further loss that the change does not repeat, in the same form. A person must decide it.
+    pub(crate) remainder: Option<String>,
 }
 
 /// The write that takes the same from the older version.
@@ -73,16 +75,29 @@ pub(crate) enum Change {
 }
 
 impl Narrowing {
+    fn new(change: Change, description: impl Into<String>) -> Self {
+        Self { change, description: description.into(), remainder: None }
+    }
+
     fn replace(object: Value, description: impl Into<String>) -> Self {
-        Self { change: Change::Replace(object), description: description.into() }
+        Self::new(Change::Replace(object), description)
     }
 
     fn delete(description: impl Into<String>) -> Self {
-        Self { change: Change::Delete, description: description.into() }
+        Self::new(Change::Delete, description)
     }
 
     pub(crate) fn unknown(description: impl Into<String>) -> Self {
-        Self { change: Change::Unknown, description: description.into() }
+        Self::new(Change::Unknown, description)
+    }
+
+    /// As [`Narrowing::for_reasons`], beside the losses that no write can repeat.
+    fn in_part(object: Value, reasons: &[String], undecided: &[String]) -> Option<Self> {
+        let remainder = (!undecided.is_empty()).then(|| undecided.join(", and "));
+        match Self::for_reasons(object, reasons) {
+            Some(decided) => Some(Self { remainder, ..decided }),
+            None => remainder.map(Self::unknown),
+        }
     }
 
     /// The replacement of an object, if there are reasons for one.
@@ -125,6 +140,11 @@ pub(crate) fn narrow_in_force(
     narrow(key, older.or(shared.as_ref()), newer)
 }
 
+/// The shared role or the default that is in force while nothing is stored at the key.
+pub(crate) fn implied_at(state: &State, key: &Key) -> Option<Value> {
+    rbac::shared_role(state, key).or_else(|| default_of(key))
+}
+
 /// The kind and the name of an object, as a sentence about it begins.
 pub(crate) fn named(key: &Key) -> String {
     let kind = KINDS.into_iter().find(|(resource, _)| *resource == key.resource()).unwrap_or_default().1;
@@ -150,7 +170,7 @@ fn description(older: &Value, newer: &Value) -> Option<Narrowing> {
 
     let (before, after) = (alternatives(older), alternatives(newer));
     if before.len().saturating_mul(after.len()) > ALTERNATIVES_MAX && before != after {
-        return Narrowing::for_reasons(object, &reasons).or(Some(Narrowing::unknown("got other required groups")));
+        return Narrowing::in_part(object, &reasons, &["got other required groups".to_owned()]);
     }
     let is_implied = before == after || before.iter().all(|groups| after.iter().any(|other| other.is_subset(groups)));
     if !is_implied {

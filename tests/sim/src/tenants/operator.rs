@@ -222,6 +222,7 @@ pub(super) fn restoration(
         }
     }
     filter.keep(&renewal.kept);
+    objects.extend(filter.implied().map(|(key, bytes)| (key.clone(), Bytes::copy_from_slice(bytes))));
     let (id, plan) = (target.id.clone(), Plan::with(target, clusters, [].into(), renewal).ok()?);
     let objects = objects.iter().filter_map(|(key, bytes)| Some(plan.object(key, &filter.apply(key, bytes)?).ok()));
     let objects = objects.collect::<Option<_>>()?;

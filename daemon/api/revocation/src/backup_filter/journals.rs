@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_base::id::{ClusterId, GroupId, RegionName};
 use hanse_schema::metadata;
+use hanse_schema::time::{Moment, Precision};
 use hanse_store::key::{Key, Scope};
 use hanse_store::state::State;
 use serde_json::Value;
@@ -15,7 +16,7 @@ use serde_json::Value;
 use super::Taken;
 use crate::holdings::written_ms;
 use crate::journal::{self, Entry, Header, Version};
-use crate::narrowing::{Change, Narrowing, WithdrawnRules, named, narrow, renewed};
+use crate::narrowing::{Change, Narrowing, WithdrawnRules, implied_at, named, narrow, renewed};
 use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::copy;
 
@@ -30,6 +31,8 @@ pub(super) struct Journals {
     /// The objects of the backup that have lost something since.
     findings: BTreeMap<Key, Finding>,
     withdrawn: WithdrawnRules,
+    /// The defaults and shared roles that were in force at keys with entries, because the backup has no object there.
+    implied: BTreeMap<Key, Vec<u8>>,
     /// The regions whose journals, as this region has them, may lack revocations since the backup.
     incomplete: BTreeSet<GroupId>,
 }
@@ -61,11 +64,15 @@ impl Journals {
                 ended.entries.entry(entry.key.clone()).or_default().push((entry, is_origin));
             }
         }
+
+        let implied = |key: &Key| Some((key.clone(), as_saved(key, implied_at(state, key)?, taken)));
+        ended.implied = ended.entries.keys().filter_map(implied).collect();
         ended
     }
 
     /// Examines an object of the backup.
     pub(super) fn note(&mut self, key: &Key, bytes: &[u8]) {
+        self.implied.remove(key);
         if let Some((_, finding)) = self.narrowed(key, bytes).filter(|(_, finding)| !finding.descriptions.is_empty()) {
             self.findings.insert(key.clone(), finding);
             self.withdrawn.add(key, &parsed(bytes).unwrap_or_default());
@@ -74,9 +81,22 @@ impl Journals {
 
     /// Limits it to the workspaces that keep their ids. A copy has new uids and tokens, and shows all that the backup has.
     pub(super) fn keep(&mut self, kept: &BTreeSet<ClusterId>) {
+        let mut implied = std::mem::take(&mut self.implied);
+        implied.iter().for_each(|(key, bytes)| self.note(key, bytes));
         self.findings.retain(|key, _| kept.contains(key.cluster_str()));
+        implied.retain(|key, bytes| {
+            let is_narrowed = |(object, _): (Value, Finding)| parsed(bytes).is_ok_and(|before| before != object);
+            self.findings.contains_key(key) && self.narrowed(key, bytes).is_some_and(is_narrowed)
+        });
+        self.implied = implied;
+
         self.withdrawn.keep(kept);
         self.incomplete.retain(|_| !kept.is_empty());
+    }
+
+    /// See [`super::BackupFilter::implied`].
+    pub(super) fn implied(&self) -> impl Iterator<Item = (&Key, &[u8])> {
+        self.implied.iter().map(|(key, bytes)| (key, bytes.as_slice()))
     }
 
     /// The keys of the objects that are left out.
@@ -122,7 +142,8 @@ impl Journals {
                 Version::Fields(fields) => narrow(key, Some(&object), Some(fields)),
                 Version::TooLarge => Some(Narrowing::unknown("was changed, and is too large to be compared")),
             };
-            let Some(Narrowing { change, description }) = narrowing else { continue };
+            let Some(Narrowing { change, description, remainder }) = narrowing else { continue };
+            finding.descriptions.extend(remainder.map(|remainder| format!("{remainder}; that is undone, so check it")));
             let verdict = if change == Change::Unknown { "it is back as it was, so check it" } else { "that stays so" };
             finding.descriptions.insert(format!("{description}; {verdict}"));
             match change {
@@ -134,4 +155,13 @@ impl Journals {
         }
         Some((object, finding))
     }
+}
+
+/// A default or a shared role as an object that was written when the backup was taken.
+fn as_saved(key: &Key, mut object: Value, taken: Taken<'_>) -> Vec<u8> {
+    let metadata = &mut object["metadata"];
+    metadata["uid"] = format!("{}/{}", key.cluster_str(), key.name()).into();
+    metadata["resourceVersion"] = taken.revision.to_string().into();
+    metadata["creationTimestamp"] = Moment::from_unix_ms(taken.time_ms).format(Precision::Seconds).into();
+    renewed(object, taken.revision).to_string().into_bytes()
 }

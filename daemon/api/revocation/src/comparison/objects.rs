@@ -149,7 +149,8 @@ impl<'a> Comparer<'a> {
         if PEOPLE.contains(&key.resource()) && own.as_ref().is_some_and(|own| removal::has_ended(self.state, own)) {
             return;
         }
-        let Some(Narrowing { change, description }) = narrow_in_force(self.state, key, own.as_ref(), copy) else {
+        let Some(Narrowing { change, description, remainder }) = narrow_in_force(self.state, key, own.as_ref(), copy)
+        else {
             return;
         };
 
@@ -172,6 +173,10 @@ impl<'a> Comparer<'a> {
         };
 
         let (workspace, text) = (Some(key.cluster()), format!("{} {description}", named(key)));
+        if let Some(remainder) = remainder {
+            let text = format!("{} {remainder}", named(key));
+            self.list(Finding::undecided(workspace.clone(), self.witness, text), Writes::default());
+        }
         match operations {
             Some(operations) => {
                 self.withdrawn.add(key, &own.unwrap_or_default());

@@ -33,9 +33,11 @@ const NAMESPACED: [&str; 4] = [ROLE_BINDINGS, ROLES, SERVICE_ACCOUNTS, SECRETS];
 
 /// The writes that bring the entries up to the events. The events of each object are in order.
 pub(super) fn entries(state: &State, events: &[Arc<Event>], at_ms: u64) -> Vec<Operation> {
-    let (changed, aggregations, reaggregated) = Default::default();
-    let mut update = Update { state, at_ms, changed, aggregations, reaggregated };
     let deliberate = || events.iter().filter(|event| is_deliberate(state, event));
+    let of_roles = deliberate().filter(|event| event.key.resource() == CLUSTER_ROLES);
+    let last_of_roles = of_roles.map(|event| (event.key.cluster(), &**event)).collect();
+    let (changed, aggregations, reaggregated) = Default::default();
+    let mut update = Update { state, at_ms, changed, last_of_roles, aggregations, reaggregated };
     for event in deliberate().filter(|event| event.key.resource() != NAMESPACES) {
         update.examine(event);
     }
@@ -51,7 +53,9 @@ struct Update<'a> {
     state: &'a State,
     at_ms: u64,
     changed: BTreeMap<Key, Entry>,
-    /// The results of [`aggregations_at`] so far.
+    /// The last event of a ClusterRole in each logical cluster.
+    last_of_roles: BTreeMap<ClusterId, &'a Event>,
+    /// The results of [`aggregations_at`] for those events, so far.
     aggregations: BTreeMap<ClusterId, Option<Value>>,
     /// The logical clusters in which a role has got another aggregation rule.
     reaggregated: BTreeSet<ClusterId>,
@@ -88,7 +92,7 @@ impl Update<'_> {
             self.add_former_members(event, (older, role));
         }
         let is_needed = has_entry || older.is_some_and(|older| concerns_aggregation(older, role));
-        !is_needed || self.set_aggregations_at(event, role)
+        !is_needed || self.set_last_aggregations(event, role)
     }
 
     /// Gives an entry to each ClusterRole that a new aggregation rule shuts out. An older version of it may have labels that
@@ -102,15 +106,16 @@ impl Update<'_> {
             let role = access_fields(&key, &object).filter(|role| !has_entry && is_shut_out(role, versions));
             let Some(mut role) = role else { continue };
 
-            let fits = self.set_aggregations_at(event, &mut role);
+            let fits = self.set_last_aggregations(event, &mut role);
             let version = if fits { Version::of(Some(role)) } else { Version::TooLarge };
             self.changed.insert(entry_key, Entry { key, revision: object.revision(), version, at_ms: self.at_ms });
         }
     }
 
-    /// Gives a ClusterRole the aggregation rules that its workspace had at an event.
-    fn set_aggregations_at(&mut self, event: &Event, role: &mut Value) -> bool {
-        let rules = self.aggregations.entry(event.key.cluster()).or_insert_with(|| aggregations_at(self.state, event));
+    /// Gives a ClusterRole the last aggregation rules of the event's workspace.
+    fn set_last_aggregations(&mut self, event: &Event, role: &mut Value) -> bool {
+        let last = self.last_of_roles.get(event.key.cluster_str()).copied().unwrap_or(event);
+        let rules = self.aggregations.entry(event.key.cluster()).or_insert_with(|| aggregations_at(self.state, last));
         set_aggregations(role, rules.as_ref())
     }
 

@@ -140,9 +140,7 @@ pub(super) fn account(older: &Value, newer: Option<&Value>) -> Option<Narrowing>
 pub(super) fn secret<'a>(older: &'a Value, newer: Option<&'a Value>) -> Option<Narrowing> {
     let Some(digest) = token_digest(older) else {
         let description = "was deleted, which ended the tokens that were bound to it: it is back with another uid";
-        return same(older, newer)
-            .is_none()
-            .then(|| Narrowing { change: Change::Renew, description: description.into() });
+        return same(older, newer).is_none().then(|| Narrowing::new(Change::Renew, description));
     };
     let Some(newer) = same(older, newer).filter(|newer| newer["tokenDigest"] == digest) else {
         return Some(Narrowing::delete("was deleted, or lost its token"));

@@ -66,8 +66,7 @@ pub(super) fn binding(key: &Key, older: &Value, newer: Option<&Value>) -> Option
     }
     reasons
         .extend(newer.filter(|_| key.namespace().is_empty()).and_then(|newer| end_platform_roles(&mut object, newer)));
-    (!reasons.is_empty())
-        .then(|| Narrowing { change: without_subjects(key, &object, goes), description: reasons.join(", and ") })
+    (!reasons.is_empty()).then(|| Narrowing::new(without_subjects(key, &object, goes), reasons.join(", and ")))
 }
 
 /// The role's name, and whether it is a Role. The copy of a ClusterRoleBinding has no kind.

@@ -31,10 +31,8 @@ pub(super) fn role(older: &Value, newer: Option<&Value>) -> Option<Narrowing> {
     let mut narrowed = Narrowed { role: older.clone(), reasons: Vec::new() };
     let is_aggregated = [older, newer].iter().all(|role| role["aggregationRule"].is_object());
     let rules = if is_aggregated { narrowed.aggregation(newer) } else { narrowed.rules(newer) };
-    match rules.and_then(|()| narrowed.labels(newer)) {
-        Ok(()) => Narrowing::for_reasons(narrowed.role, &narrowed.reasons),
-        Err(why) => Some(Narrowing::unknown([narrowed.reasons, vec![why]].concat().join(", and "))),
-    }
+    let undecided = Vec::from_iter([rules, narrowed.labels(newer)].into_iter().filter_map(Result::err));
+    Narrowing::in_part(narrowed.role, &narrowed.reasons, &undecided)
 }
 
 impl Narrowed {
@@ -55,8 +53,9 @@ impl Narrowed {
         match self.stricter_rule(newer) {
             Err(why) if excludes => {
                 self.role.as_object_mut().and_then(|role| role.shift_remove("aggregationRule"));
-                self.reasons.push(format!("{why}, so it has stopped aggregating: apply it again"));
-                self.rules(newer)
+                let rules = self.rules(newer);
+                self.reasons.push(format!("{why}, so it aggregates nothing until you apply it again"));
+                rules
             }
             decided => decided,
         }
@@ -104,8 +103,13 @@ impl Narrowed {
         let gives_more =
             |rule: &Vec<Selector>| selects(rule, Some(&kept)) && (is_left(rule) || !selects(rule, Some(&older)));
         if aggregations.iter().any(gives_more) {
-            let left = Vec::from_iter(aggregations.iter().filter(|rule| is_left(rule)).map(|rule| shown(rule)));
-            return Err(format!("got other labels, and has left the aggregation by {}", left.join(" and by ")));
+            let left = aggregations.iter().filter(|rule| is_left(rule)).map(|rule| shown(rule));
+            let of_defaults = older.iter().filter(|(key, value)| key.starts_with(RBAC) && is_lost(key, value));
+            let left = Vec::from_iter(left.chain(of_defaults.map(|(key, value)| format!("`{key}={}`", text(value)))));
+            return Err(format!(
+                "got other labels, and left the aggregation by {}: it is still in that",
+                left.join(" and by ")
+            ));
         }
         if kept.len() < older.len() {
             let lost = older.iter().filter(|(key, _)| !kept.contains_key(*key));

@@ -8,7 +8,7 @@ use hanse_store::yielding::{Owners, Yielding};
 
 use super::{AP, DROPPED, EU, LEFT, NAMES, OFFERED, OPENED, OVER, RECEIVED, Regions, US};
 use crate::restored::{NOW_MS, copy, parts, revived};
-use crate::rig::{create, done, id, snapshot, txn, update};
+use crate::rig::{create, done, id, rename, snapshot, txn, update};
 
 impl Regions {
     /// Deletes the workspace at its last home, and gives its name to another one. The former homes then forget their rows,
@@ -32,13 +32,17 @@ impl Regions {
     /// What a restored group must yield to the newer copy of another.
     fn yieldings(&self, at: usize, witness: usize) -> Vec<Yielding> {
         let copy = copy(&self.all[witness], &self.all[at]);
-        let owners = self.state(witness).owners(self.state(at).absent_from(&copy).into_iter().map(|(id, _)| id));
+        let owners = self.state(witness).owners(self.state(at).absent_from(&copy).into_iter().map(|row| row.id));
         self.state(at).yieldings(&copy, Some(&owners))
     }
 
     /// Restores a group that reaches only one other, and shows that one its rows.
     fn restore_beside(&mut self, at: usize, witness: usize, backup: &[u8]) {
         self.all[at] = revived(NAMES[at], backup, NOW_MS);
+        self.compare(at, witness);
+    }
+
+    fn compare(&mut self, at: usize, witness: usize) {
         let commit = |machine: &mut Machine, operation| done(machine, Txn { time_ms: NOW_MS, ..txn(vec![operation]) });
         for part in parts(&self.all[witness], &self.all[at]) {
             commit(&mut self.all[at], Operation::Learn(part));
@@ -47,7 +51,9 @@ impl Regions {
             commit(&mut self.all[at], Operation::Yield(yielding));
         }
         // A departure can be repeated. A claim must not: each one would be a finding.
-        assert!(self.yieldings(at, witness).iter().all(|again| matches!(again, Yielding::Depart(..))));
+        assert!(
+            self.yieldings(at, witness).iter().all(|again| matches!(again, Yielding::Depart(..) | Yielding::Remain(_)))
+        );
         self.deliver(at, witness);
         assert_eq!(self.state(witness).resolve("root:shop"), Some(id("successor")));
     }
@@ -131,4 +137,42 @@ fn nothing_yields_while_the_workspace_lives_or_to_an_older_copy() {
     let restored = revived("us", &backup, NOW_MS);
     let copy = copy(&regions.all[EU], &restored);
     assert_eq!([None, Some(&Owners::new())].map(|newer| restored.state().yieldings(&copy, newer).len()), [0, 1]);
+}
+
+#[test]
+fn a_workspace_that_a_former_home_has_brought_back_stays_there_when_another_region_is_restored() {
+    for (at, stage, witness) in [(AP, OVER, EU), (AP, OVER, US), (AP, OPENED, EU), (AP, RECEIVED, EU), (EU, OVER, AP)] {
+        for first_pulled in (0..3).filter(|other| *other != at) {
+            let mut regions = Regions::at(0);
+            let before_move = snapshot(&regions.all[US]);
+            regions.run(0..stage);
+            regions.exchange();
+            let later = snapshot(&regions.all[at]);
+            regions.run(stage..OVER);
+            regions.replace(true);
+            regions.restore_beside(US, EU, &before_move);
+            regions.compare(US, AP);
+            regions.exchange();
+
+            regions.restore_beside(at, witness, &later);
+            regions.deliver(first_pulled, at);
+            assert_eq!((regions.agreed_deletion(), regions.serving()), (Some(false), vec![US]), "{at} {stage}");
+            assert_eq!(regions.phase(AP) == Some(Phase::Kept), at == AP, "{at} {stage}");
+        }
+    }
+}
+
+#[test]
+fn a_workspace_that_is_renamed_before_the_comparison_is_still_known_as_deleted() {
+    for is_forgotten in [true, false] {
+        let (mut regions, backup) = Regions::with_backup(US, 0, true);
+        regions.replace(is_forgotten);
+        regions.all[US] = revived("us", &backup, NOW_MS);
+        let version = regions.state(US).tree().get(&id("shop")).unwrap().row.version;
+        done(&mut regions.all[US], txn(vec![rename("shop", version, "root", "renamed")]));
+
+        assert_eq!(regions.yieldings(US, EU) == [Yielding::Remain(id("shop"))], is_forgotten);
+        regions.compare(US, EU);
+        assert_eq!(regions.agreed_deletion(), Some(!is_forgotten));
+    }
 }

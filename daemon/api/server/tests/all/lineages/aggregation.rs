@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{SECRETS, backup, compare_with_all, restore, restored, review, spread, status, texts};
 use crate::fixture::MAPS;
 use crate::people::world;
-use crate::tenants::{ACCESS, GLOBEX, RBAC, role};
+use crate::tenants::{ACCESS, GLOBEX, RBAC, WORKSPACES, role};
 
 #[tokio::test]
 async fn a_role_whose_rules_an_aggregation_has_replaced_does_not_get_them_back() {
@@ -120,4 +120,67 @@ async fn a_role_that_has_left_an_aggregation_stays_out_and_keeps_its_other_label
     restore(us, &saved);
     compare_with_all(&all, 1).await;
     assert_eq!(us.get(&format!("{roles}/part")).await.expect(200)["metadata"]["labels"], json!({"version": "1"}));
+}
+
+#[tokio::test]
+async fn a_role_loses_its_dropped_rules_also_if_a_person_must_decide_about_its_labels() {
+    let all = world().await;
+    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
+    let to_view = "rbac.authorization.k8s.io/aggregate-to-view";
+    let terms = json!([{"key": "app", "operator": "Exists"}, {"key": to_view, "operator": "DoesNotExist"}]);
+    let rest = json!({"metadata": {"name": "rest"}, "aggregationRule": {"clusterRoleSelectors": [{"matchExpressions": terms}]}});
+    us.post(&roles, &rest).await.expect(201);
+    let mut part = role("part", "list", "", "secrets configmaps");
+    part["metadata"]["labels"] = json!({"app": "x", to_view: "true"});
+    us.grant(GLOBEX, "bob", ACCESS).await;
+    us.grant_role(GLOBEX, "bob", &part).await;
+    let saved = backup(us);
+
+    let mut narrower = role("part", "list", "", "configmaps");
+    narrower["metadata"]["labels"] = json!({to_view: null});
+    us.merge(&format!("{roles}/part"), &narrower).await.expect(200);
+    spread(&all).await;
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [200, 403]);
+    let expected =
+        format!("ClusterRole part got other labels, and left the aggregation by `{to_view}=true`: it is still in that");
+    assert_eq!(texts(&review(us).await.undecided), [expected]);
+}
+
+#[tokio::test]
+async fn the_default_roles_follow_a_stored_member_and_a_stored_lower_role() {
+    let without_label = json!({"metadata": {"labels": {"rbac.authorization.k8s.io/aggregate-to-admin": null}}});
+    for (name, patch, lists_maps) in
+        [("system:aggregate-to-edit", json!({"rules": []}), 200), ("edit", without_label, 403)]
+    {
+        let all = world().await;
+        let us = &all[1];
+        us.grant(GLOBEX, "bob", ACCESS).await;
+        us.grant(GLOBEX, "bob", "admin").await;
+        assert_eq!(status(us, "bob", SECRETS).await, 200);
+
+        us.merge(&format!("{GLOBEX}{RBAC}/clusterroles/{name}"), &patch).await.expect(200);
+        assert_eq!([status(us, "bob", MAPS).await, status(us, "bob", SECRETS).await], [lists_maps, 403], "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_lost_label_and_a_stricter_rule_hold_although_the_workspace_is_deleted_before_they_are_recorded() {
+    let all = world().await;
+    let (us, roles) = (&all[1], format!("{GLOBEX}{RBAC}/clusterroles"));
+    let selecting = |labels: Value| json!({"clusterRoleSelectors": [{"matchLabels": labels}]});
+    us.post(&roles, &json!({"metadata": {"name": "part", "labels": {"a": "x", "b": "x"}}})).await.expect(201);
+    us.post(&roles, &json!({"metadata": {"name": "sum"}, "aggregationRule": selecting(json!({"a": "x"}))}))
+        .await
+        .expect(201);
+    let saved = backup(us);
+
+    us.merge(&format!("{roles}/part"), &json!({"metadata": {"labels": {"b": null}}})).await.expect(200);
+    let stricter = json!({"aggregationRule": selecting(json!({"a": "x", "b": "x"}))});
+    us.merge(&format!("{roles}/sum"), &stricter).await.expect(200);
+    us.delete(&format!("{WORKSPACES}/globex")).await.expect(200);
+    spread(&all).await;
+    let ([part], _) = restored(&all[0], &saved, (CLUSTER_ROLES, ""), ["part"]);
+    assert_eq!(part.unwrap()["metadata"]["labels"], json!({"a": "x"}));
 }
