@@ -34,6 +34,11 @@ fn shell(federation: &Federation) -> Result<Shell> {
 /// Loses the only daemon of a region with its disk, types a step that restores it, and starts it.
 async fn lose(federation: &mut Federation, shell: &Shell, daemon: &str, restore: &Step) -> Result<()> {
     federation.kill(daemon)?;
+    replace_disk(federation, shell, daemon, restore).await
+}
+
+/// As [`lose`], for a daemon that does not run.
+async fn replace_disk(federation: &mut Federation, shell: &Shell, daemon: &str, restore: &Step) -> Result<()> {
     fs::remove_dir_all(federation.path().join(daemon).join("data"))?;
     shell.run(restore)?;
     federation.start(daemon)?;
@@ -304,7 +309,7 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
 
     // The last home has the same workspace in its backup.
     let restore = works("hansed restore --from ap.backup --config $data/ap-1/hansed.toml", &[]);
-    lose(&mut federation, &shell, "ap-1", &restore).await?;
+    replace_disk(&mut federation, &shell, "ap-1", &restore).await?;
     shell.run(&works(
         r#"set -e; at ap-1 root:twice get configmap living; listed() { at $1 root get ws -o jsonpath='{..spec.cluster} {..labels.region}'; }
            agree() { [ "$(listed ap-1)" = "$(listed eu-1)" ]; }; await agree; hanse review --region ap
