@@ -46,6 +46,15 @@ pub struct Consent {
     /// The resources that consumers ask of the cluster, such as pods. Only an export of workloads has any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub asked: Vec<Resource>,
+    /// The cluster-scoped resources that consumers may read, such as StorageClasses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub classes: Vec<Resource>,
+    /// Whether the quotas, limit ranges and Pod Security of a consumer's namespace go down.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub carries_limits: bool,
+    /// Whether the owner has chosen the template's level of Pod Security. Otherwise it follows the cluster's default.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_chosen_level: bool,
     /// The API groups whose requests pass through.
     pub actions: Vec<String>,
     /// The namespaces of the cluster that an order may name beside the consumer's own; `*` for all.
@@ -57,7 +66,7 @@ pub struct Consent {
     pub mounts: Option<Mounts>,
 }
 
-/// A namespaced resource, in the version that the agent uses on both sides.
+/// A resource, in the version that the agent uses on both sides.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resource {

@@ -13,7 +13,7 @@
 //! Reading order: pure functions in `object`, `references`, `fields`, `status` and `tenant_kubeconfig`; `api`, `table`,
 //! `summary`, `regions`, `queue`, `lease`; `syncer` with `watches`; `pass` with `prefix`, `namespace`, `binding`, `copy`,
 //! `order`, `inputs`, `survey`, `events` and `mount`; `errand`. Only for workloads: `workload`, `assigned`, `trial`,
-//! `accounts`, `ask` with `namespace_terms` and `owners`, and `moving`.
+//! `accounts`, `ask` with `namespace_terms` and `owners`, `labelled`, `limits`, and `moving` with `leftovers`.
 
 mod accounts;
 mod api;
@@ -25,7 +25,10 @@ pub(crate) mod errand;
 mod events;
 mod fields;
 mod inputs;
+mod labelled;
 mod lease;
+mod leftovers;
+mod limits;
 mod mount;
 mod moving;
 mod namespace;

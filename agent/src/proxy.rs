@@ -50,6 +50,8 @@ enum Refusal {
     NotDelivered,
     /// A request for pods or the like cannot go to the cluster as it is.
     Unfit(String),
+    /// The consent allows no such request for its kind.
+    NotAllowed(&'static str),
 }
 
 pub(crate) async fn serve(connection: Upgraded, clusters: Arc<Clusters>) {
@@ -127,15 +129,18 @@ async fn run_errand(
             let verdict = assignment.decode(resource, (namespace, replaced.as_deref()), body).await;
             Ok(json_response(StatusCode::OK, &json!(verdict.map_err(Refusal::Undecided)?)))
         }
+        Purpose::Leftovers => {
+            let names = assignment.leftovers().await.map_err(Refusal::Away)?;
+            Ok(json_response(StatusCode::OK, &json!(names)))
+        }
         Purpose::Ask => {
-            let unfit = || {
-                Refusal::Unfit(
-                    "a workspace only reads this kind. It can create, patch and delete pods, and delete replica sets"
-                        .to_owned(),
-                )
-            };
-            asking::respond(cluster, assignment.question(&head.method, head.uri.path()).ok_or_else(unfit)?, head, body)
-                .await
+            if let Some(user) = assignment.reader_of_classes(head.uri.path()) {
+                return asking::read_classes(cluster, &user, head).await;
+            }
+            let question = assignment.question(&head.method, head.uri.path()).ok_or(Refusal::NotAllowed(
+                "a workspace only reads this kind, and has no proxy to pods. It can write pods, and delete replica sets",
+            ))?;
+            asking::respond(cluster, question, head, body).await
         }
         Purpose::Action => {
             let action =
@@ -218,6 +223,9 @@ fn status(cluster: &str, refusal: Refusal) -> Response<ResponseBody> {
             (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", format!("cluster {cluster} gave no verdict: {why}"))
         }
         Refusal::Unfit(why) => (StatusCode::BAD_REQUEST, "BadRequest", format!("not for cluster {cluster}: {why}")),
+        Refusal::NotAllowed(why) => {
+            (StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", format!("not for cluster {cluster}: {why}"))
+        }
         Refusal::NotDelivered => {
             (StatusCode::NOT_FOUND, "NotFound", format!("the object has not been delivered to cluster {cluster}"))
         }

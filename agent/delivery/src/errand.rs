@@ -30,6 +30,7 @@ pub enum Purpose {
         resource: String,
     },
     /// Has the cluster decode the protobuf in the body, which has no metadata but a name. The response is a [`Verdict`].
+    /// Only daemons of 0.3.0 ask for it.
     Decode {
         /// `<plural>.<group>`.
         resource: String,
@@ -38,6 +39,8 @@ pub enum Purpose {
         /// The name of the object that it is to replace.
         replaced: Option<String>,
     },
+    /// Lists what exists only in the consumer's namespaces in the cluster. The response is a list of names for the user.
+    Leftovers,
     /// Serves a request for pods or the like from the consumer's namespaces in the cluster.
     Ask,
     /// Passes the request to the cluster, in the consumer's namespace there.
@@ -75,6 +78,8 @@ impl Errand {
 pub struct Verdict {
     /// Why the order is refused; `None` if it is accepted.
     pub refusal: Option<String>,
+    /// Whether the cluster has refused a workload with 403, as a quota does.
+    pub is_forbidden: bool,
     /// The `details.causes` of the cluster's `Status`.
     pub causes: Vec<Value>,
     /// Texts for `Warning` headers.

@@ -7,12 +7,14 @@
 //!  mirror   ◄───────────────────────────────────   product  what the operator made for the copy
 //! ```
 //! All state is in labels and annotations, so a daemon of an earlier release stores and publishes it unchanged. The
-//! crate does no I/O. Reading order: [`plan`] on the export, [`record`] on the binding, [`order`], [`errand`], [`dns`].
+//! crate does no I/O. Reading order: [`plan`] on the export, [`record`] on the binding, [`order`], [`errand`], [`dns`],
+//! [`pod_security`].
 
 pub mod dns;
 pub mod errand;
 pub mod order;
 pub mod plan;
+pub mod pod_security;
 pub mod record;
 
 use serde_json::Value;

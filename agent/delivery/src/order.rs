@@ -15,16 +15,22 @@ pub const ORPHANS: &str = "compute.hanse.dev/orphans";
 pub const FOREGROUND: &str = "compute.hanse.dev/foreground";
 /// Annotation of a workload: the fields that its cluster has assigned, as JSON. Only the agent sets it.
 pub const ASSIGNED: &str = "compute.hanse.dev/assigned";
+/// Annotation of a ResourceQuota: the `status.used` of its copy in the cluster, as JSON. The agent sets it.
+pub const USED: &str = "compute.hanse.dev/used";
 /// The annotation in which a cluster counts the rollouts of a Deployment. It comes back, and does not go down.
 pub const REVISION: &str = "deployment.kubernetes.io/revision";
 /// Label of a mirror, and of the workspace of an ordered cluster. Only the agent sets it.
 pub const MIRROR: &str = "compute.hanse.dev/mirror";
+/// Label of a Secret or ConfigMap that goes down with the workloads of its namespace, though none names it. Its value is `true`.
+pub const DELIVER: &str = "compute.hanse.dev/deliver";
 /// The condition that says whether an order has arrived in its cluster, and why not.
 pub const DELIVERED: &str = "Delivered";
 /// The condition that says whether the cluster that an order yields is mounted, and why not.
 pub const MOUNTED: &str = "Mounted";
 /// The reason of [`DELIVERED`] while the cluster is deleting the copy.
 pub const DELETING: &str = "Deleting";
+/// The reason of [`DELIVERED`], and of a binding's condition, while the cluster does not answer.
+pub const CLUSTER_AWAY: &str = "ClusterAway";
 /// Longer messages of conditions are cut.
 pub const MESSAGE_CHARS_MAX: usize = 1_000;
 
@@ -94,6 +100,12 @@ pub fn put_condition(status: &mut Value, item: Value) {
 pub fn propagation(order: &Value) -> &'static str {
     let mut marks = [(ORPHANS, "Orphan"), (FOREGROUND, "Foreground")].into_iter();
     marks.find(|(key, _)| crate::annotation(order, key).is_some()).map_or("Background", |(_, policy)| policy)
+}
+
+/// Whether a Service or an Ingress has an outside address.
+#[must_use]
+pub fn has_address(object: &Value) -> bool {
+    object["status"]["loadBalancer"]["ingress"][0].is_object()
 }
 
 /// The fields of an object that its user writes, without its metadata.

@@ -39,6 +39,9 @@ pub struct Destination {
     pub mount: String,
     /// The regions whose new bindings get this cluster. Empty: those that no other cluster names.
     pub regions: Vec<String>,
+    /// Its version of Kubernetes at the last publication. Only an export of workloads has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl Plan {
@@ -48,12 +51,11 @@ impl Plan {
         serde_json::from_str(crate::annotation(object, PLAN)?).ok()
     }
 
-    /// The cluster for a binding that names none.
-    #[must_use]
-    pub fn default_cluster(&self, region: &str) -> Option<&str> {
-        let named = self.clusters.iter().find(|(_, cluster)| cluster.regions.iter().any(|own| own == region));
-        let any = || self.clusters.iter().find(|(_, cluster)| cluster.regions.is_empty());
-        named.or_else(any).map(|(name, _)| name.as_str())
+    /// The clusters for a binding that names none, the best first.
+    pub fn default_clusters<'a>(&'a self, region: &'a str) -> impl Iterator<Item = &'a str> {
+        let named = self.clusters.iter().filter(move |(_, cluster)| cluster.regions.iter().any(|own| own == region));
+        let any = self.clusters.iter().filter(|(_, cluster)| cluster.regions.is_empty());
+        named.chain(any).map(|(name, _)| name.as_str())
     }
 
     /// Whether the orders are Kubernetes' own workload kinds.
@@ -100,7 +102,8 @@ mod tests {
             Plan::of(&json!({"metadata": {"annotations": {PLAN: json!({"clusters": clusters}).to_string()}}})).unwrap()
         };
         let both = plan(json!({"any": {}, "prod-us": {"regions": ["us", "ca"]}}));
-        assert_eq!(["us", "eu"].map(|region| both.default_cluster(region)), [Some("prod-us"), Some("any")]);
-        assert_eq!(plan(json!({"prod-us": {"regions": ["us"]}})).default_cluster("eu"), None);
+        assert_eq!(Vec::from_iter(both.default_clusters("us")), ["prod-us", "any"]);
+        assert_eq!(Vec::from_iter(both.default_clusters("eu")), ["any"]);
+        assert_eq!(plan(json!({"prod-us": {"regions": ["us"]}})).default_clusters("eu").next(), None);
     }
 }

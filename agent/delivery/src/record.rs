@@ -19,6 +19,11 @@ pub const RECORD: &str = "compute.hanse.dev/namespaces";
 pub const LEAVING: &str = "compute.hanse.dev/leaving";
 /// With the value `true`, the deletion of the binding deletes nothing in the cluster.
 pub const KEEP: &str = "compute.hanse.dev/keep";
+/// The name of a cluster. A move away from it may delete what exists only there. The consumer sets it, and the move's end
+/// removes it.
+pub const DISCARD: &str = "compute.hanse.dev/discard";
+/// The condition of a binding that says whether its cluster answers.
+pub const CLUSTER_REACHABLE: &str = "ClusterReachable";
 /// The most namespaces that one binding delivers to.
 pub const NAMESPACES_MAX: usize = 1_000;
 
@@ -37,6 +42,9 @@ pub struct Record {
     /// The uids of the deleted bindings whose objects and namespaces this one has taken over.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub predecessors: BTreeSet<String>,
+    /// Hashes of the names of the inputs that have gone down for their label. One that stands here and is absent was deleted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub labelled: BTreeSet<String>,
 }
 
 impl Record {
@@ -64,6 +72,13 @@ pub struct Leaving {
     pub record: Record,
     /// Whether the new cluster is ready. This orders the deletion of the old namespaces.
     pub is_released: bool,
+    /// The Services and Ingresses that had an outside address there, as `<plural>/<namespace>/<name>`. The release waits until
+    /// the new cluster has given each one.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub addressed: BTreeSet<String>,
+    /// What the old cluster's agent has found only there, after the release. It deletes nothing without [`DISCARD`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leftovers: Vec<String>,
 }
 
 impl Leaving {
@@ -72,6 +87,12 @@ impl Leaving {
     pub fn any(binding: &Value) -> Option<Self> {
         serde_json::from_str(crate::annotation(binding, LEAVING)?).ok()
     }
+}
+
+/// Whether a move away from a cluster may delete what exists only there.
+#[must_use]
+pub fn discards(binding: &Value, cluster: &str) -> bool {
+    crate::annotation(binding, DISCARD) == Some(cluster)
 }
 
 /// Whether the provider has declared a binding's cluster lost.

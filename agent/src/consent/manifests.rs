@@ -54,7 +54,8 @@ impl Consent {
             rule(RBAC, &["rolebindings"], &["create"]),
             bind,
         ];
-        self.orders.iter().chain(&self.products).map(|resource| on(resource, &READ)).chain(own).collect()
+        let readable = self.orders.iter().chain(&self.products).chain(&self.classes);
+        readable.map(|resource| on(resource, &READ)).chain(own).collect()
     }
 
     fn rules_in_own_namespaces(&self) -> Vec<Value> {

@@ -9,7 +9,8 @@ const READ: &[&str] = &["get", "list", "watch"];
 const ALL: &[&str] = &["get", "list", "watch", "create", "update", "patch", "delete"];
 
 /// What a user can ask of a pod.
-pub(crate) const POD_SUBRESOURCES: [&str; 5] = ["log", "exec", "attach", "portforward", "ephemeralcontainers"];
+pub(crate) const POD_SUBRESOURCES: [&str; 6] =
+    ["log", "exec", "attach", "portforward", "ephemeralcontainers", "eviction"];
 
 /// The most that a consumer's Role gives a service account in its namespace: group, resources and verbs. Whoever writes
 /// endpoints can lead an ingress controller into another namespace.
@@ -62,7 +63,8 @@ impl Consent {
     pub(super) fn rules_for_workloads(&self) -> Vec<Value> {
         let streams = POD_SUBRESOURCES.map(|own| format!("pods/{own}"));
         let own = [
-            rule("", &streams.each_ref().map(String::as_str), &["get", "create", "patch"]),
+            rule("", &streams.each_ref().map(String::as_str), &["get", "create", "update", "patch"]),
+            rule("", &["resourcequotas", "limitranges"], &["list", "delete"]),
             rule("", &["pods"], &["deletecollection"]),
             rule("apps", &["replicasets"], &["delete"]),
             rule("", &["serviceaccounts"], &["create", "patch", "delete"]),

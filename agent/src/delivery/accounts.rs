@@ -20,7 +20,7 @@ use crate::kubeconfig::{items, text};
 /// Every namespace of a cluster has this account, so the agent writes into the one that is there.
 const DEFAULT: &str = "default";
 
-type ByName = BTreeMap<String, Value>;
+pub(super) type ByName = BTreeMap<String, Value>;
 
 /// Service accounts, Roles and RoleBindings.
 pub(super) fn resources() -> [Resource; 3] {
@@ -140,7 +140,7 @@ impl Visit<'_> {
     }
 
     /// The objects of the workspace, and those of the cluster. Without the claim, the workspace counts as empty.
-    async fn both_sides(&self, resource: &Resource, target: &str) -> Result<(ByName, ByName), Failure> {
+    pub(super) async fn both_sides(&self, resource: &Resource, target: &str) -> Result<(ByName, ByName), Failure> {
         let (mut own, mut held) = (ByName::new(), ByName::new());
         let add = |all: &mut ByName, object: Value| drop(all.insert(field(&object, "name").to_owned(), object));
         self.pass.cluster.list(&resource.collection(target), JSON, |object| add(&mut held, object)).await?;
@@ -155,7 +155,7 @@ impl Visit<'_> {
 
     /// Applies the desired objects, and deletes the others of this export unless they are `in_use`. Returns the names of
     /// those that are in the cluster now. An object of the cluster's owner stays as it is.
-    async fn reconcile(
+    pub(super) async fn reconcile(
         &self,
         resource: &Resource,
         target: &str,

@@ -8,15 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use futures_util::{Stream, StreamExt};
-use hanse_delivery::order::content;
 use http::Method;
 use http_body_util::BodyExt;
 use kube_client::client::Body;
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_saphyr::DuplicateKeyPolicy;
 
 use super::api::{Failure, with_query};
 use super::namespace_terms::NamespaceTerms;
 use super::pass::{Pass, Stop};
+use super::queue::Task;
 use super::references::named;
 use super::summary::STAMP;
 use super::syncer::Syncer;
@@ -24,6 +25,7 @@ use super::table::Key;
 use super::workload::Facts;
 use crate::consent::{POD_SUBRESOURCES, Resource};
 use crate::kubeconfig::{items, text};
+use crate::yaml;
 
 /// A watch of all namespaces looks for new ones at this interval.
 const NAMESPACE_POLL: Duration = Duration::from_millis(500);
@@ -60,8 +62,8 @@ impl Question {
             ("PersistentVolumeClaim", [_]) => [Method::DELETE, Method::PATCH].contains(method),
             (_, [_]) if consent.products.contains(&resource) => method == Method::DELETE,
             _ if !consent.asked.contains(&resource) => false,
-            ("Pod", [_, subresource]) => POD_SUBRESOURCES.contains(subresource) && method != Method::PUT,
-            ("Pod", [] | [_]) => method != Method::PUT,
+            ("Pod", [_, subresource]) => POD_SUBRESOURCES.contains(subresource),
+            ("Pod", [] | [_]) => true,
             ("ReplicaSet", [_]) => [Method::GET, Method::DELETE].contains(method),
             (_, [] | [_]) => method == Method::GET,
             _ => false,
@@ -93,6 +95,10 @@ impl Question {
 
     pub(crate) fn is_for_collection(&self) -> bool {
         self.rest.is_empty()
+    }
+
+    pub(crate) fn is_eviction(&self) -> bool {
+        self.rest.matches('/').count() > 1 && self.rest.ends_with("/eviction")
     }
 
     /// Whether the response is no object, but a log or a connection.
@@ -129,21 +135,26 @@ impl Question {
         let pass = Pass::of(&self.syncer, &self.consumer).ok_or("its agent has not read the workspace yet")?;
         let visit = pass.visit(&self.namespace);
         let mut attempts = 0..20;
-        loop {
+        let target = loop {
             let prepare = async {
-                let target = visit.settle_afresh().await?;
+                let target = visit.settle_patiently().await?;
+                visit.carry_changed_limits().await?;
                 visit.carry_each(&target, named(pod)).await?;
                 visit.carry_accounts(&target, Facts::of(pod, "Pod").account.as_deref()).await?;
                 Ok(target)
             };
             match Box::pin(prepare).await {
-                // A new namespace gets its rights a moment later.
+                // A pass may carry the same objects at the same time.
                 Err(Stop::Failed(Failure::Status(..))) if attempts.next().is_some() => {
                     tokio::time::sleep(NAMESPACE_POLL / 5).await
                 }
-                prepared => return prepared.map_err(|stop| stop.to_string()),
+                prepared => break prepared.map_err(|stop| stop.to_string())?,
             }
-        }
+        };
+
+        // No watch tells of the pod, and its events must come up.
+        self.syncer.queue.add(&self.consumer, Task::Survey { namespace: self.namespace.clone(), round: 0 });
+        Ok(target)
     }
 
     /// Rewrites an object, a list or a table of the cluster for the workspace.
@@ -283,11 +294,12 @@ impl Question {
     }
 }
 
-/// The body of a request that may create a pod, without its namespace. `None` for any other body.
-pub(crate) fn new_pod(body: &[u8]) -> Option<Value> {
-    let mut pod: Value = serde_json::from_slice(body).ok().filter(|pod| content(pod).next().is_some())?;
-    pod.get_mut("metadata")?.as_object_mut()?.insert("namespace".to_owned(), json!(""));
-    Some(pod)
+/// A pod or an Eviction in JSON or YAML, without its namespace. `None` for any other body.
+pub(crate) fn without_namespace(body: &[u8]) -> Option<Value> {
+    let as_yaml = || yaml::documents(str::from_utf8(body).ok()?, DuplicateKeyPolicy::LastWins).ok()?.into_iter().next();
+    let mut object: Value = serde_json::from_slice(body).ok().or_else(as_yaml)?;
+    object.get_mut("metadata")?.as_object_mut()?.shift_remove("namespace");
+    Some(object)
 }
 
 fn without(query: &str, names: &[&str]) -> String {

@@ -137,7 +137,12 @@ impl Draft<'_> {
                 let why = "must be a namespace that this workspace has in the cluster, or one that the provider shares";
                 let cause =
                     json!({"reason": "FieldValueForbidden", "field": path, "message": format!("{name:?} {why}")});
-                Stop::Refused { reason: "Refused", message: format!("{path}: {name:?} {why}"), causes: vec![cause] }
+                Stop::Refused {
+                    reason: "Refused",
+                    message: format!("{path}: {name:?} {why}"),
+                    causes: vec![cause],
+                    is_forbidden: false,
+                }
             })?;
         }
         Ok(written)
@@ -165,16 +170,25 @@ impl Draft<'_> {
         Ok(desired)
     }
 
-    /// The order with the values that others have given its fields in the copy. `None` if they have changed none, or if
-    /// the order itself has changed since.
+    /// The order with the values that others have given its fields in the copy, and that they may keep. `None` if there are
+    /// none. In an export with actions that is every field, unless the order itself has changed since.
     pub(super) fn taken_back(&self) -> Option<Value> {
-        let (copy, mut order) = (self.copy?, self.order.clone());
-        self.stamp().ok()?.filter(|stamp| stamp.content == self.summary.content && stamp.uid == self.summary.uid)?;
+        let copy = self.copy?;
+        let stamp = self.stamp().ok()?.filter(|stamp| stamp.uid == self.summary.uid)?;
+        let is_current = stamp.content == self.summary.content;
+        let consent = &self.syncer.consent;
         let mut shown = copy.clone();
-        rename_namespace(&mut shown, self.target, field(self.order, "namespace"));
-        fields::lost(&self.content().ok()?, fields::owned(copy))
-            .iter()
-            .for_each(|path| fields::take_back(&mut order, &shown, path));
+        let paths = if consent.has_workloads() {
+            fields::ceded(self.order, copy, is_current)
+        } else if is_current && !consent.actions.is_empty() {
+            rename_namespace(&mut shown, self.target, field(self.order, "namespace"));
+            fields::lost(&self.content().ok()?, fields::owned(copy))
+        } else {
+            return None;
+        };
+
+        let mut order = self.order.clone();
+        paths.iter().for_each(|path| fields::take_back(&mut order, &shown, path));
         (order != *self.order).then_some(order)
     }
 }

@@ -20,6 +20,7 @@ use super::summary::OrderSummary;
 use super::syncer::Syncer;
 use super::table::Key;
 use crate::cluster::Cluster;
+use crate::consent::Resource;
 
 /// How long an errand waits for the tables of a syncer that has just started.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
@@ -95,6 +96,24 @@ impl<'a> Assignment<'a> {
         self.verdict(place.0, self.syncer.decode(self.consumer, resource, place, body).await)
     }
 
+    /// As `Purpose::Leftovers`.
+    ///
+    /// # Errors
+    /// The cluster does not answer.
+    pub(crate) async fn leftovers(&self) -> Result<Vec<String>, String> {
+        let pass = Pass::of(&self.syncer, self.consumer).ok_or("its agent has not read the workspace yet")?;
+        pass.leftovers(&pass.binding).await.map_err(|failure| failure.to_string())
+    }
+
+    /// The user as whom a request may read classes, if its path is that of such a resource or of one of its objects.
+    pub(crate) fn reader_of_classes(&self, path: &str) -> Option<String> {
+        let is_meant = |class: &Resource| match path.strip_prefix(&class.collection("")) {
+            Some(rest) => rest.is_empty() || rest.strip_prefix('/').is_some_and(|name| !name.contains(['/', '%'])),
+            None => false,
+        };
+        self.syncer.consent.classes.iter().any(is_meant).then(|| self.syncer.consent.user())
+    }
+
     /// `None` unless the consent allows the request.
     pub(crate) fn question(&self, method: &Method, path: &str) -> Option<Question> {
         Question::of(&self.syncer, self.consumer, method, path).filter(|_| self.syncer.consent.has_workloads())
@@ -105,8 +124,9 @@ impl<'a> Assignment<'a> {
         let shown = |text: &str| text.replace(&self.syncer.consent.dry_run_namespace(), namespace);
         match tried {
             Ok(verdict) => Ok(Verdict { warnings: verdict.warnings.iter().map(|own| shown(own)).collect(), ..verdict }),
-            Err(Stop::Refused { message, causes, .. }) => {
-                Ok(Verdict { refusal: Some(shown(&message)), causes, ..Verdict::default() })
+            Err(Stop::Refused { message, causes, is_forbidden, .. }) => {
+                let is_forbidden = is_forbidden && self.syncer.consent.has_workloads();
+                Ok(Verdict { refusal: Some(shown(&message)), is_forbidden, causes, ..Verdict::default() })
             }
             Err(Stop::Failed(failure)) => Err(shown(&failure.to_string())),
         }
@@ -116,12 +136,18 @@ impl<'a> Assignment<'a> {
         let (syncer, consumer, namespace) = (&*self.syncer, self.consumer, field(order, "namespace"));
         let unknown = || Stop::refused("Refused", format!("the cluster's owner has not consented to {resource}"));
         let resource = syncer.consent.orders.iter().find(|own| own.name() == resource).ok_or_else(unknown)?;
+        let limited = match Pass::of(syncer, consumer) {
+            Some(pass) => Box::pin(pass.visit(namespace).carry_changed_limits()).await?,
+            None => None,
+        };
         let name = syncer.prefix(consumer).map(|prefix| name_in_cluster(&prefix, namespace)).transpose()?;
         let found = name.and_then(|name| Some((syncer.namespaces.get(&Key::new("", "", &name))?, name)));
         if let Some((found, name)) = &found {
             expect_own(name, found, consumer, namespace)?;
         }
         let own = found.filter(|(found, _)| found.template.is_some() && !found.is_deleting).map(|(_, name)| name);
+        // The table may lack a namespace that has just been made for its limits.
+        let own = own.or(limited);
         let mut copy = match &own {
             Some(target) => syncer.cluster.get(&resource.path(target, field(order, "name"))).await?,
             None => None,

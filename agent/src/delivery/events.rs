@@ -98,9 +98,8 @@ impl Visit<'_> {
             let order = delivered.order.as_ref()?;
             return Some(subject(&syncer.consent.orders[delivered.kind], self.namespace, &delivered.name, &order.uid));
         }
-        // Each pod has five normal events, and each would cost the region a write.
         if let Some(resource) = syncer.consent.asked.iter().find(|resource| involved["kind"] == resource.kind) {
-            return (event["type"] == "Warning").then(|| subject(resource, self.namespace, name, uid));
+            return Some(subject(resource, self.namespace, name, uid));
         }
         let kind = syncer.related.iter().position(|resource| involved["kind"] == resource.kind)?;
         let RelatedSummary { uid: own, origin, .. } =

@@ -8,6 +8,8 @@ use crate::kubeconfig::items;
 
 /// The agent's field manager in copies. All exports share it, so that a successor takes a copy over.
 pub(super) const MANAGER: &str = "hanse";
+/// The field manager of the controller of HorizontalPodAutoscalers.
+const AUTOSCALER: &str = "kube-controller-manager";
 
 /// The `fieldsV1` of the agent's last apply; null if there was none.
 pub(super) fn owned(copy: &Value) -> &Value {
@@ -76,6 +78,44 @@ pub(super) fn lost(desired: &Value, owned: &Value) -> Vec<Vec<String>> {
     paths
 }
 
+/// The paths of the values of a workload that the cluster's controllers have changed, and may keep: those that no manager of
+/// the order owns, such as defaults. With `is_current`, the order has not changed since its delivery, and the number that
+/// Kubernetes' autoscaler has set counts, too. Lists are left out.
+pub(super) fn ceded(order: &Value, copy: &Value, is_current: bool) -> Vec<Vec<String>> {
+    let [users, in_cluster] = [order, copy].map(|object| items(&object["metadata"]["managedFields"]));
+    let is_ceded = |path: &Vec<String>| {
+        let mut managers = in_cluster.iter().filter(|entry| covers(&entry["fieldsV1"], path)).peekable();
+        let is_rivals = managers.peek().is_some() && managers.clone().all(|entry| entry["manager"] != MANAGER);
+        let is_scaled = managers.any(|entry| entry["manager"] == AUTOSCALER && entry["subresource"] == "scale");
+        // An order without managers does not tell its defaults from the rest.
+        let is_users = users.is_empty() || users.iter().any(|entry| covers(&entry["fieldsV1"], path));
+        is_rivals && (!is_users || (is_scaled && is_current))
+    };
+    differences(&unassigned(order), copy).into_iter().filter(is_ceded).collect()
+}
+
+/// The paths of the scalars that both objects have, with different values.
+fn differences(one: &Value, other: &Value) -> Vec<Vec<String>> {
+    let mut paths = Vec::new();
+    for (name, value) in one.as_object().into_iter().flatten() {
+        let below = match (value, &other[name]) {
+            (Value::Object(_), theirs) => differences(value, theirs),
+            (Value::Array(_), _) | (_, Value::Null) => Vec::new(),
+            (_, theirs) if theirs != value => vec![Vec::new()],
+            _ => Vec::new(),
+        };
+        paths.extend(below.into_iter().map(|path| [vec![name.clone()], path].concat()));
+    }
+    paths
+}
+
+/// Whether a `fieldsV1` has a path, or an atomic field above it.
+fn covers(fields: &Value, path: &[String]) -> bool {
+    let Some((name, rest)) = path.split_first() else { return true };
+    let below = fields.get(format!("f:{name}"));
+    below.is_some_and(|below| below.as_object().is_some_and(Map::is_empty) || covers(below, rest))
+}
+
 /// Whether the fields of a merged list cover one of its items.
 fn is_item_owned(item: &Value, owned: &Value) -> bool {
     owned.as_object().into_iter().flatten().any(|(element, below)| {
@@ -135,6 +175,23 @@ mod tests {
         assert_eq!(applied(json!({"f:spec": {}})), applied(Value::Null));
         assert_eq!(applied(Value::Null), json!({"size": "l", "image": "a"}));
         assert_eq!(applied(json!({"f:spec": {"f:replicas": {}}})), json!({"replicas": 1, "size": "l", "image": "a"}));
+    }
+
+    #[test]
+    fn the_cluster_keeps_a_changed_default_and_only_its_autoscaler_the_users_replicas() {
+        let object = |replicas: u8, managers: Value| json!({"metadata": {"managedFields": managers}, "spec": {"replicas": replicas}});
+        let owning = |manager: &str, field: &str| json!({"manager": manager, "subresource": "scale", "fieldsV1": {"f:spec": {field: {}}}});
+        for (users_field, manager, is_current, is_ceded) in [
+            ("f:paused", "keda", false, true),
+            ("f:paused", MANAGER, true, false),
+            ("f:replicas", "kubectl", true, false),
+            ("f:replicas", AUTOSCALER, true, true),
+            ("f:replicas", AUTOSCALER, false, false),
+        ] {
+            let order = object(1, json!([owning("helm", users_field)]));
+            let copy = object(3, json!([owning(manager, "f:replicas")]));
+            assert_eq!(ceded(&order, &copy, is_current) == [["spec", "replicas"]], is_ceded, "{users_field} {manager}");
+        }
     }
 
     #[test]

@@ -5,15 +5,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{INPUTS, MIRROR, carried};
+use hanse_delivery::order::{DELIVER, INPUTS, MIRROR, carried};
 use serde_json::{Value, json};
 
 use super::api::{Failure, JSON};
 use super::copy::Draft;
 use super::object::{expect, field, label, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
-use super::references::{NAMED_MAX, Reference, named};
-use super::summary::{ORIGIN, OrderSummary, Stamp};
+use super::references::{CONFIG_MAPS, NAMED_MAX, Reference, SECRETS, named};
+use super::summary::{ORIGIN, OrderSummary, Stamp, is_labelled};
 use super::survey::Inventory;
 use super::table::Key;
 
@@ -110,6 +110,14 @@ impl Visit<'_> {
                 && !inventory.related[own.kind].contains_key(&own.name)
         };
         let Some(pods) = syncer.consent.asked.iter().find(|own| own.kind == "Pod") else { return Ok(()) };
+        let lacks_some = |kind: usize| {
+            let mut all = region.related[kind].within(consumer, self.namespace, "").into_iter();
+            all.any(|(name, _)| !inventory.related[kind].contains_key(&name))
+        };
+        if !lacks_some(SECRETS) && !lacks_some(CONFIG_MAPS) {
+            return Ok(());
+        }
+
         let path = format!("{}?fieldSelector=status.phase%3DPending", pods.collection(&inventory.target));
         let mut missing = BTreeSet::new();
         cluster.list(&path, JSON, |pod| missing.extend(named(&pod).into_iter().filter(is_behind))).await?;
@@ -140,6 +148,9 @@ impl Visit<'_> {
         }
         let mut labels = carried(own, "labels");
         labels[mark] = "true".into();
+        if is_labelled(own) && syncer.consent.has_workloads() {
+            labels[DELIVER] = "true".into();
+        }
         let fields = ["apiVersion", "kind", "type", "data", "binaryData"].into_iter();
         let mut desired: Value = fields.filter_map(|field| Some((field, own.get(field)?.clone()))).collect();
         desired["metadata"] = json!({"name": name, "labels": labels, "annotations": {ORIGIN: version}});

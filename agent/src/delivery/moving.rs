@@ -2,7 +2,7 @@
 //! its copies are ready. Then the old cluster's agent deletes what the consumer has there.
 
 use hanse_delivery::record::{LEAVING, Leaving};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::api::Failure;
 use super::binding::COLLECTION;
@@ -15,16 +15,18 @@ use crate::consent::CONSUMER;
 
 impl Pass<'_> {
     /// Whether, by the tables, each order has a ready copy.
-    fn has_arrived(&self) -> bool {
+    fn has_arrived(&self, leaving: &Leaving) -> bool {
         let mut kinds = self.region.orders.iter().enumerate().filter(|(kind, _)| self.serves(*kind));
         kinds.all(|(kind, orders)| {
             orders.namespaces(self.consumer).iter().all(|namespace| {
                 let (visit, mut all) = (self.visit(namespace), orders.within(self.consumer, namespace, "").into_iter());
                 let copy = |name: &str| self.syncer.copies[kind].get(&Key::new("", &visit.settled_name()?, name));
+                let plural = &self.syncer.consent.orders[kind].plural;
                 all.all(|(name, order)| {
-                    order.is_deleting
-                        || order.facts.is_finished
-                        || visit.agrees(kind, &name) && copy(&name).is_some_and(|own| own.facts.is_ready)
+                    let had_address = leaving.addressed.contains(&format!("{plural}/{namespace}/{name}"));
+                    let is_ready =
+                        copy(&name).is_some_and(|copy| copy.facts.is_ready && (copy.has_address || !had_address));
+                    order.is_deleting || order.facts.is_finished || (is_ready && visit.agrees(kind, &name))
                 })
             })
         })
@@ -32,7 +34,7 @@ impl Pass<'_> {
 
     /// Releases the cluster that the binding is leaving, if this one is ready.
     pub(super) async fn release_old_cluster(&self) -> Result<(), Failure> {
-        if self.binding.leaving.as_ref().is_none_or(|own| own.is_released) || !self.has_arrived() {
+        if self.binding.leaving.as_ref().is_none_or(|leaving| leaving.is_released || !self.has_arrived(leaving)) {
             return Ok(());
         }
         let (binding, _) = self.read_binding(&self.binding_name).await?;
@@ -46,8 +48,12 @@ impl Pass<'_> {
                 }
             }
         }
-        let released = json!(Leaving { is_released: true, ..leaving }).to_string();
-        let patch = metadata_patch(&binding, json!({"annotations": {LEAVING: released}}));
+        self.write_leaving(&binding, Some(Leaving { is_released: true, ..leaving })).await
+    }
+
+    async fn write_leaving(&self, binding: &Value, leaving: Option<Leaving>) -> Result<(), Failure> {
+        let leaving = leaving.map(|leaving| json!(leaving).to_string());
+        let patch = metadata_patch(binding, json!({"annotations": {LEAVING: leaving}}));
         self.workspace.merge(&format!("{COLLECTION}/{}", self.binding_name), &patch).await.map(drop)
     }
 
@@ -61,7 +67,18 @@ impl Pass<'_> {
         else {
             return Ok(());
         };
-        let binding = BindingSummary { record: Some(leaving.record), ..binding };
+        let binding = BindingSummary { record: Some(leaving.record.clone()), ..binding };
+        if !binding.is_deleting && !binding.discards {
+            // Once the binding shows leftovers, its user may bind this cluster again. So they count until he decides.
+            if !leaving.leftovers.is_empty() {
+                return Ok(());
+            }
+            let leftovers = self.leftovers(&binding).await?;
+            if !leftovers.is_empty() {
+                return self.write_leaving(&stored, Some(Leaving { leftovers, ..leaving })).await;
+            }
+        }
+
         let all = format!("/api/v1/namespaces?labelSelector={CONSUMER}%3D{}", self.consumer);
         for namespace in
             self.cluster.list_metadata(&all).await?.iter().filter(|_| !(binding.is_deleting && binding.keeps))
@@ -78,6 +95,6 @@ impl Pass<'_> {
             }
             self.leave(name, &binding, None).await?;
         }
-        self.workspace.merge(&path, &metadata_patch(&stored, json!({"annotations": {LEAVING: null}}))).await.map(drop)
+        self.write_leaving(&stored, None).await
     }
 }

@@ -1,14 +1,19 @@
 //! Makes and deletes a consumer's namespaces in the cluster. The exports of a cluster share them: each adds its label,
 //! its rights and its template, and the last one to leave deletes the namespace.
 
+use std::time::Duration;
+
+use hanse_delivery::pod_security::{ENFORCE, WARN, is_stricter};
 use hanse_delivery::record::NAMESPACES_MAX;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::api::{Api, Failure};
+use super::limits::counted_quotas;
 use super::object::{expect, is_deleting, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::prefix::name_in_cluster;
-use super::summary::{BindingSummary, NamespaceSummary, SOURCE, WORKSPACE};
+use super::summary::{BindingSummary, LEVEL, NamespaceSummary, SOURCE, WORKSPACE};
 use super::syncer::Syncer;
 use super::table::Key;
 use crate::consent::{CONSUMER, TEMPLATE_KINDS, USED_BY, collection};
@@ -19,6 +24,8 @@ const NAMESPACES: &str = "/api/v1/namespaces";
 const OF_TEMPLATE: &str = "template.compute.hanse.dev/";
 /// Stands for consumer, namespace and binding on the namespace for dry runs. No logical cluster has this id.
 const DRY_RUNS: &str = "dry.runs";
+const SETTLE_ATTEMPTS_MAX: usize = 20;
+const SETTLE_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whose a namespace in the cluster is.
 struct Owner<'a> {
@@ -29,11 +36,15 @@ struct Owner<'a> {
     binding: &'a str,
     /// The workspace's path.
     path: &'a str,
+    /// The level of Pod Security that its namespace asks for. `None` unless the export carries limits.
+    level: Option<Option<String>>,
 }
 
 impl Owner<'_> {
     fn has_marked(&self, namespace: &NamespaceSummary) -> bool {
-        namespace.binding.as_deref() == Some(self.binding) && namespace.path == self.path
+        namespace.binding.as_deref() == Some(self.binding)
+            && namespace.path == self.path
+            && self.level.as_ref().is_none_or(|level| *level == namespace.level)
     }
 }
 
@@ -70,7 +81,7 @@ impl Syncer {
         if self.namespaces.get(&Key::new("", "", &name)).is_some_and(|found| self.is_furnished(&found)) {
             return Ok(());
         }
-        let owner = Owner { consumer: DRY_RUNS, namespace: DRY_RUNS, binding: DRY_RUNS, path: "" };
+        let owner = Owner { consumer: DRY_RUNS, namespace: DRY_RUNS, binding: DRY_RUNS, path: "", level: None };
         self.furnish(&self.cluster, &name, &owner).await.map(drop)
     }
 
@@ -83,6 +94,15 @@ impl Syncer {
         metadata["labels"][&used_by] = owner.binding.into();
         metadata["annotations"][SOURCE] = owner.namespace.into();
         metadata["annotations"][WORKSPACE] = owner.path.into();
+        if let Some(Some(level)) = &owner.level {
+            metadata["annotations"][LEVEL] = level.as_str().into();
+            for mode in [ENFORCE, WARN] {
+                if is_stricter(level, text(&metadata["labels"][mode])) {
+                    metadata["labels"][mode] = level.as_str().into();
+                }
+            }
+        }
+
         let mut stored = match cluster.get(&path).await? {
             Some(stored) => stored,
             // The cluster's policies may demand the template's labels.
@@ -131,6 +151,9 @@ impl Syncer {
                 cluster.apply(&path, &self.key, &object).await.map_err(Stop::of_cluster)?;
             }
         }
+        if self.consent.carries_limits && self.consent.template.iter().any(|object| object["kind"] == "ResourceQuota") {
+            counted_quotas(cluster, namespace).await?;
+        }
         if has_older {
             remove_template(cluster, namespace, &format!("{mark},{mark}!%3D{}", self.template)).await?;
         }
@@ -164,8 +187,25 @@ impl Visit<'_> {
         let Pass { syncer, consumer, binding, .. } = self.pass;
         let (name, found) = syncer.own_namespace(consumer, self.namespace)?;
         let is_recorded = binding.record.as_ref()?.delivered.get(self.namespace) == Some(&found.uid);
-        let owner = Owner { consumer, namespace: self.namespace, binding: &binding.uid, path: &binding.path };
+        let owner = Owner {
+            consumer,
+            namespace: self.namespace,
+            binding: &binding.uid,
+            path: &binding.path,
+            level: self.level(),
+        };
         (is_recorded && syncer.is_furnished(&found) && owner.has_marked(&found)).then_some(name)
+    }
+
+    /// As [`Owner::level`]. Until the table is filled, the level stays as the cluster has it.
+    fn level(&self) -> Option<Option<String>> {
+        let Pass { syncer, consumer, region, .. } = self.pass;
+        let level = if region.levels.is_filled() {
+            region.levels.get(&Key::new(consumer, "", self.namespace))
+        } else {
+            syncer.own_namespace(consumer, self.namespace).and_then(|(_, namespace)| namespace.level)
+        };
+        syncer.consent.carries_limits.then_some(level)
     }
 
     /// Binds the export's role again, in case its absence is why requests fail.
@@ -185,8 +225,19 @@ impl Visit<'_> {
         self.settled.get_or_init(|| Box::pin(self.settle_afresh())).await.clone()
     }
 
-    /// As [`Visit::settle`], also after that has failed.
-    pub(super) async fn settle_afresh(&self) -> Result<String, Stop> {
+    /// As [`Visit::settle`], within a user's request. A new namespace gets its rights a moment later, and another request
+    /// may make it at the same time.
+    pub(super) async fn settle_patiently(&self) -> Result<String, Stop> {
+        let mut attempts = 0..SETTLE_ATTEMPTS_MAX;
+        loop {
+            match Box::pin(self.settle_afresh()).await {
+                Err(Stop::Failed(Failure::Status(..))) if attempts.next().is_some() => sleep(SETTLE_PAUSE).await,
+                settled => return settled,
+            }
+        }
+    }
+
+    async fn settle_afresh(&self) -> Result<String, Stop> {
         if let Some(name) = self.settled_name() {
             return Ok(name);
         }
@@ -202,7 +253,7 @@ impl Visit<'_> {
             return Err(Stop::refused("NamespaceRefused", why));
         }
         let BindingSummary { uid, path, .. } = BindingSummary::of(&binding);
-        let owner = Owner { consumer: pass.consumer, namespace, binding: &uid, path: &path };
+        let owner = Owner { consumer: pass.consumer, namespace, binding: &uid, path: &path, level: self.level() };
         record.delivered.insert(namespace.to_owned(), pass.syncer.furnish(&pass.cluster, &name, &owner).await?);
         pass.write_record(&binding, &prefix, &record).await?;
         Ok(name)

@@ -151,7 +151,7 @@ impl Visit<'_> {
             pair.order = workspace.merge(&path, &metadata_patch(&pair.order, json!({"finalizers": all}))).await?;
         }
         let target = self.settle().await?;
-        if is_forced {
+        if is_forced || syncer.consent.has_workloads() {
             self.take_back(pair, &target).await?;
         }
         let summary = OrderSummary::of(&pair.order, pair.resource, &syncer.consent);
@@ -169,6 +169,7 @@ impl Visit<'_> {
         if is_forced || !is_current {
             draft.check_named(stamp.as_ref()).await?;
             draft.content()?;
+            Box::pin(self.carry_changed_limits()).await?;
             if let Some(account) = summary.facts.account.as_deref() {
                 self.carry_account_once(&target, account).await?;
             }
@@ -200,14 +201,12 @@ impl Visit<'_> {
         }
     }
 
-    /// An action such as `start` changes the copy for the user. So where an export has actions, a changed field of the
-    /// copy goes to the order, and is not set back.
+    /// Writes changed fields of the copy to the order, so that they are not set back. An action such as `start` changes the
+    /// copy for the user, and an autoscaler in the cluster does so with a workload.
     pub(super) async fn take_back(&self, pair: &mut Pair<'_>, target: &str) -> Result<(), Failure> {
         let consent = &self.pass.syncer.consent;
         let summary = OrderSummary::of(&pair.order, pair.resource, consent);
-        if !consent.actions.is_empty()
-            && let Some(order) = self.draft(pair, &summary, target).taken_back()
-        {
+        if let Some(order) = self.draft(pair, &summary, target).taken_back() {
             let path = pair.resource.path(self.namespace, field(&order, "name"));
             pair.order = self.pass.workspace.update(&path, &order).await?;
         }

@@ -15,7 +15,7 @@ use crate::kubeconfig::{items, text};
 const HELD_BACK: &str = "compute.hanse.dev/owners";
 
 impl Syncer {
-    /// Gives the metadata of a new pod the owners that the cluster knows, and holds back the others. Returns a warning for
+    /// Gives the metadata of a pod the owners that the cluster knows, and holds back the others. Returns a warning for
     /// those.
     pub(super) async fn send_owners(&self, target: &str, metadata: &mut Value) -> Result<Option<String>, Failure> {
         let (mut sent, mut held_back) = (Vec::new(), Vec::new());
@@ -57,7 +57,10 @@ impl Syncer {
 
         // The table may lack a copy that has just been made.
         let copy = self.cluster.get(&resource.path(target, name)).await?;
-        let copy = copy.filter(|copy| Stamp::of(copy, resource).is_some_and(|stamp| stamp.uid == uid));
+        // The pod of a CronJob has an owner that the cluster has made.
+        let is_meant =
+            |copy: &Value| field(copy, "uid") == uid || Stamp::of(copy, resource).is_some_and(|stamp| stamp.uid == uid);
+        let copy = copy.filter(is_meant);
         Ok(copy.map(|copy| field(&copy, "uid").to_owned()))
     }
 

@@ -24,7 +24,13 @@ const ORDERS_MAX: usize = 8;
 pub(super) enum Stop {
     /// It would fail again as it is. The user gets the message.
     #[error("{message}")]
-    Refused { reason: &'static str, message: String, causes: Vec<Value> },
+    Refused {
+        reason: &'static str,
+        message: String,
+        causes: Vec<Value>,
+        /// Whether the cluster has said 403.
+        is_forbidden: bool,
+    },
     /// Worth another attempt.
     #[error(transparent)]
     Failed(#[from] Failure),
@@ -32,7 +38,7 @@ pub(super) enum Stop {
 
 impl Stop {
     pub(super) fn refused(reason: &'static str, message: String) -> Self {
-        Self::Refused { reason, message, causes: Vec::new() }
+        Self::Refused { reason, message, causes: Vec::new(), is_forbidden: false }
     }
 
     /// Classifies the failure of a write in the cluster.
@@ -40,7 +46,7 @@ impl Stop {
         match &failure {
             Failure::Status(code, status) if failure.is_refusal() => {
                 let causes = if *code == 422 { items(&status["details"]["causes"]).to_vec() } else { Vec::new() };
-                Self::Refused { reason: "Refused", message: failure.to_string(), causes }
+                Self::Refused { reason: "Refused", message: failure.to_string(), causes, is_forbidden: *code == 403 }
             }
             _ => Self::Failed(failure),
         }
@@ -83,6 +89,7 @@ pub(super) async fn run(syncer: &Syncer, consumer: &str, tasks: &[Task]) -> BTre
     let Some(pass) = Pass::of(syncer, consumer) else {
         lock(&syncer.carried_events).retain(|(own, _), _| own != consumer);
         lock(&syncer.kubeconfigs).retain(|(own, _), _| own != consumer);
+        lock(&syncer.carried_limits).retain(|(own, _), _| own != consumer);
         return BTreeSet::new();
     };
     if !pass.region.is_filled() {

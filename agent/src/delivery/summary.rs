@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{self, DELIVERED, FINALIZER, INPUTS, MIRROR, MOUNTED};
+use hanse_delivery::order::{self, DELIVER, DELIVERED, FINALIZER, INPUTS, MIRROR, MOUNTED};
 use hanse_delivery::record::{self, Leaving, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -24,8 +24,15 @@ pub(super) const SOURCE: &str = "compute.hanse.dev/namespace";
 /// Annotation of a namespace in the cluster: the path of its workspace, for people.
 pub(super) const WORKSPACE: &str = "compute.hanse.dev/workspace";
 
+/// Annotation of a namespace in the cluster: the level of Pod Security that its namespace in the workspace asks for.
+pub(super) const LEVEL: &str = "compute.hanse.dev/pod-security";
+
 pub(super) fn is_mirror(object: &Value) -> bool {
     label(object, MIRROR).is_some()
+}
+
+pub(super) fn is_labelled(object: &Value) -> bool {
+    label(object, DELIVER) == Some("true")
 }
 
 /// An operator's kind may have the name or the fields of a workload, and means something else.
@@ -114,6 +121,8 @@ pub(super) struct CopySummary {
     /// A hash of the fields that the agent owns. It changes when another manager changes one of them.
     pub(super) owned: u64,
     pub(super) has_rival: bool,
+    /// Whether it is a Service or an Ingress with an outside address.
+    pub(super) has_address: bool,
     pub(super) facts: Facts,
 }
 
@@ -126,6 +135,7 @@ impl CopySummary {
             status: status::fingerprint(object),
             owned: digest(fields::owned(object)),
             has_rival: fields::has_rival(object),
+            has_address: order::has_address(object),
             facts: facts(object, resource),
         })
     }
@@ -140,6 +150,8 @@ pub(super) struct RelatedSummary {
     pub(super) origin: Option<String>,
     /// The uid of its first owner.
     pub(super) owner: Option<String>,
+    /// Whether it has the label [`DELIVER`].
+    pub(super) is_labelled: bool,
 }
 
 impl RelatedSummary {
@@ -149,6 +161,7 @@ impl RelatedSummary {
             version: field(object, "resourceVersion").to_owned(),
             origin: label(object, MIRROR).map(|_| annotation(object, ORIGIN).unwrap_or_default().to_owned()),
             owner: owners(object).next().map(str::to_owned),
+            is_labelled: is_labelled(object),
         }
     }
 }
@@ -167,6 +180,8 @@ pub(super) struct NamespaceSummary {
     pub(super) bindings: BTreeMap<String, String>,
     /// As the annotation of [`USED_BY`].
     pub(super) template: Option<String>,
+    /// As [`LEVEL`].
+    pub(super) level: Option<String>,
     pub(super) is_deleting: bool,
 }
 
@@ -181,6 +196,7 @@ impl NamespaceSummary {
             binding: label(object, &used_by).map(str::to_owned),
             bindings: labels_below(object, USED_BY).filter_map(binding_of).collect(),
             template: annotation(object, &used_by).map(str::to_owned),
+            level: annotation(object, LEVEL).map(str::to_owned),
             is_deleting: is_deleting(object),
         }
     }
@@ -200,6 +216,8 @@ pub(super) struct BindingSummary {
     pub(super) leaving: Option<Leaving>,
     pub(super) is_deleting: bool,
     pub(super) keeps: bool,
+    /// Whether its move may delete what exists only in the old cluster.
+    pub(super) discards: bool,
     /// The resources that it serves. One that is being deleted serves each until its objects are gone.
     pub(super) resources: BTreeSet<String>,
     /// The resources of the accepted claims, each with whether its claim covers all objects.
@@ -226,13 +244,15 @@ impl BindingSummary {
         };
         let claims = items(&object["status"]["appliedPermissionClaims"]).iter();
         let claims = claims.filter(|claim| ["", RBAC].contains(&text(&claim["group"])));
+        let leaving = Leaving::any(object);
         Self {
             uid: field(object, "uid").to_owned(),
             cluster: own(record::CLUSTER),
             prefix: own(record::PREFIX),
             record: Record::of(object, annotation(object, "kcp.io/cluster").unwrap_or_default()),
             is_deleting: is_deleting(object),
-            leaving: Leaving::any(object),
+            discards: leaving.as_ref().is_some_and(|leaving| record::discards(object, &leaving.cluster)),
+            leaving,
             keeps: record::keeps(object),
             resources: items(&object["status"]["boundResources"]).iter().map(name_of).collect(),
             claims: claims

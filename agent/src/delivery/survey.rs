@@ -17,7 +17,7 @@ use super::object::{field, is_deleting, label, labels_below, metadata_patch, own
 use super::pass::{Pass, Stop, Visit};
 use super::queue::Task;
 use super::references::{CONFIG_MAPS, Reference};
-use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp};
+use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp, is_labelled};
 use super::table::Key;
 use super::{lock, mount};
 use crate::consent::Resource;
@@ -83,7 +83,9 @@ impl Visit<'_> {
     pub(super) async fn survey(&self, read: &[(usize, &Value)], is_whole: bool) -> Result<(), Failure> {
         let Pass { syncer, consumer, .. } = self.pass;
         let Some(inventory) = self.take_inventory(read).await? else {
-            lock(&syncer.carried_events).remove(&((*consumer).to_owned(), self.namespace.to_owned()));
+            let key = ((*consumer).to_owned(), self.namespace.to_owned());
+            lock(&syncer.carried_events).remove(&key);
+            lock(&syncer.carried_limits).remove(&key);
             return Ok(());
         };
         let (owned, named) = (inventory.owned(), inventory.named());
@@ -119,6 +121,8 @@ impl Visit<'_> {
             retry_only_failures(Box::pin(self.carry_for_pending_pods(&inventory)).await)?;
         }
         if syncer.consent.has_workloads() {
+            retry_only_failures(Box::pin(self.carry_limits(&inventory.target)).await)?;
+            retry_only_failures(Box::pin(self.carry_labelled(&inventory)).await)?;
             retry_only_failures(Box::pin(self.carry_accounts(&inventory.target, None)).await)?;
         }
         Ok(())
@@ -165,6 +169,9 @@ impl Visit<'_> {
                 || workspace.get(&resource.path(self.namespace, name)).await?.is_some() =>
             {
                 Ok(())
+            }
+            None if is_labelled(listed) => {
+                self.release_labelled(&resource.path(&inventory.target, name), reference, listed).await
             }
             None => self.release_unnamed(inventory, reference, listed, wanted).await,
         }

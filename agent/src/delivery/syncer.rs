@@ -55,6 +55,8 @@ pub(crate) struct Syncer {
     pub(super) carried_events: Mutex<BTreeMap<(String, String), BTreeSet<u64>>>,
     /// For each such namespace, the versions of the kubeconfigs that its last survey has found.
     pub(super) kubeconfigs: Mutex<BTreeMap<(String, String), BTreeSet<String>>>,
+    /// For each such namespace with limits, their hash when they were last carried.
+    pub(super) carried_limits: Mutex<BTreeMap<(String, String), u64>>,
     pub(super) ordered_clusters: OrderedClusters,
 }
 
@@ -67,6 +69,10 @@ pub(super) struct Region {
     pub(super) orders: Vec<Table<OrderSummary>>,
     /// One for each of [`Syncer::related`].
     pub(super) related: Vec<Table<RelatedSummary>>,
+    /// Hashes of the specs of ResourceQuotas, and of LimitRanges.
+    pub(super) limits: [Table<u64>; 2],
+    /// The levels of Pod Security of the namespaces that have one.
+    pub(super) levels: Table<String>,
 }
 
 impl Region {
@@ -95,6 +101,7 @@ impl Syncer {
             unswept: Mutex::default(),
             carried_events: Mutex::default(),
             kubeconfigs: Mutex::default(),
+            carried_limits: Mutex::default(),
             ordered_clusters: OrderedClusters::default(),
             consent,
         }

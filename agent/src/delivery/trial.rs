@@ -1,5 +1,6 @@
 //! Tries a workload in the cluster as a client would write it, by POST or PUT. Unlike an apply, that marks the defaults
-//! as the writer's, which tells them from what the cluster assigns. It also lets the cluster decode protobuf.
+//! as the writer's, which tells them from what the cluster assigns. For daemons of 0.3.0, the cluster also decodes
+//! protobuf.
 
 use bytes::Bytes;
 use hanse_delivery::errand::Verdict;

@@ -6,19 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hanse_delivery::pod_security::ENFORCE;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::api::Api;
-use super::object::{field, label};
+use super::object::{digest, field, label};
 use super::queue::Task;
 use super::regions::Regions;
 use super::summary::{BindingSummary, CopySummary, NamespaceSummary, OrderSummary, RelatedSummary, is_mirror};
 use super::survey::LAST_ROUND;
 use super::syncer::{Region, Syncer};
 use super::table::{Key, Source, Table};
-use super::{accounts, binding, lock};
+use super::{accounts, binding, limits, lock};
 use crate::consent::{CONSUMER, Resource, leases_path};
 
 /// A field that another manager has changed is set back this much later, which slows a fight over it.
@@ -100,6 +101,8 @@ pub(super) async fn of_regions(syncer: Arc<Syncer>, mut regions: watch::Receiver
                     bindings: Table::default(),
                     orders: syncer.consent.orders.iter().map(|_| Table::default()).collect(),
                     related: syncer.related.iter().map(|_| Table::default()).collect(),
+                    limits: Default::default(),
+                    levels: Table::default(),
                 });
                 lock(&syncer.regions).insert(server.clone(), Arc::clone(&region));
                 JoinSet::from_iter([of_region(Arc::clone(&syncer), region, server)])
@@ -139,6 +142,31 @@ async fn of_region(syncer: Arc<Syncer>, region: Arc<Region>, server: String) {
                 .filter(|_| syncer.consent.has_workloads())
                 .map(|own| of_accounts(syncer, region, own))
         ),
+        of_limits(syncer, region),
+    );
+}
+
+async fn of_limits(syncer: &Syncer, region: &Region) {
+    if !syncer.consent.carries_limits {
+        return;
+    }
+    let of_kind = |(resource, table): (Resource, _)| async move {
+        let source = Source::whole(region.api.below("/clusters/*"), resource.collection(""));
+        let spec = |object: &Value| (Key::in_workspace(object), Some(digest(&object["spec"])));
+        let changed = |key: &Key, _: Option<&u64>, _: Option<&u64>| {
+            syncer.queue.add(&key.consumer, Task::Survey { namespace: key.namespace.clone(), round: LAST_ROUND - 1 });
+        };
+        Table::reflect(table, &source, spec, changed).await;
+    };
+
+    let namespaces = Source::metadata(region.api.below("/clusters/*"), "/api/v1/namespaces".to_owned());
+    let level = |namespace: &Value| (Key::in_workspace(namespace), label(namespace, ENFORCE).map(str::to_owned));
+    let changed = |key: &Key, _: Option<&String>, _: Option<&String>| {
+        syncer.queue.add(&key.consumer, Task::Namespace(key.name.clone()));
+    };
+    tokio::join!(
+        join_all(limits::resources().into_iter().zip(&region.limits).map(of_kind)),
+        region.levels.reflect(&namespaces, level, changed),
     );
 }
 

@@ -6,14 +6,14 @@ use hanse_tunnel::headers::passing;
 use hanse_tunnel::request_target::RequestTarget;
 use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, WARNING};
 use http::request::Parts;
-use http::{HeaderValue, Method, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use http_body_util::{BodyExt, Limited, StreamBody};
 use hyper::body::Frame;
 use serde_json::{Value, json};
 
 use super::{Refusal, ResponseBody, forward, json_response};
 use crate::cluster::Cluster;
-use crate::delivery::ask::{Question, new_pod};
+use crate::delivery::ask::{Question, without_namespace};
 use crate::transport::{is_watch, parameter};
 
 const JSON: &str = "application/json";
@@ -29,23 +29,20 @@ pub(super) async fn respond(
     let query = question.select(head.uri.query().unwrap_or_default());
     let (watches, mut warning) = (is_watch(&sent) && question.is_for_collection(), None);
     let header = |name| head.headers.get(name).and_then(|own: &HeaderValue| own.to_str().ok()).unwrap_or_default();
-    // Only JSON can be translated.
-    let forms = header(ACCEPT).split(',').map(str::trim).filter(|form| form.starts_with(JSON));
-    let accept = forms.chain([JSON, "*/*"]).collect::<Vec<_>>().join(",");
+    let accept = json_forms(&head.headers);
     let (mut target, is_stream) = (question.target(), question.is_for_stream());
-    if head.method == Method::POST && question.is_for_collection()
-        || header(CONTENT_TYPE).starts_with("application/apply-patch")
-    {
-        let mut pod =
-            new_pod(&body).ok_or_else(|| Refusal::Unfit("a pod must be sent as JSON or protobuf".to_owned()))?;
-        if parameter(&sent, "dryRun").is_none() {
-            target = Some(question.prepare(&pod).await.map_err(Refusal::Unfit)?);
+    let may_create = (head.method == Method::POST && question.is_for_collection())
+        || header(CONTENT_TYPE).starts_with("application/apply-patch");
+    if may_create || head.method == Method::PUT || question.is_eviction() {
+        let unreadable = || Refusal::Unfit("the body is no object in JSON, YAML or protobuf".to_owned());
+        let mut object = without_namespace(&body).ok_or_else(unreadable)?;
+        if may_create && parameter(&sent, "dryRun").is_none() {
+            target = Some(question.prepare(&object).await.map_err(Refusal::Unfit)?);
         }
         if let Some(target) = &target {
-            warning = question.send_owners(target, &mut pod).await.map_err(Refusal::Away)?;
+            warning = question.send_owners(target, &mut object).await.map_err(Refusal::Away)?;
         }
-        pod["metadata"].as_object_mut().map(|fields| fields.shift_remove("namespace"));
-        body = pod.to_string().into();
+        body = object.to_string().into();
     }
     if target.is_none() && head.method == Method::GET && question.is_for_collection() {
         if parameter(&sent, "sendInitialEvents").is_some() {
@@ -89,6 +86,30 @@ pub(super) async fn respond(
         head.headers.append(WARNING, warning);
     }
     Ok(Response::from_parts(head, json_response(StatusCode::OK, &answer).into_body()))
+}
+
+/// Passes on a request for classes, which all consumers read alike.
+pub(super) async fn read_classes(
+    cluster: &Cluster,
+    user: &str,
+    mut head: Parts,
+) -> Result<Response<ResponseBody>, Refusal> {
+    if head.method != Method::GET {
+        return Err(Refusal::NotAllowed("a workspace only reads this kind: ask the cluster's owner for another class"));
+    }
+    let accept = json_forms(&head.headers);
+    head.headers = passing(&head.headers);
+    head.headers.remove(ACCEPT_ENCODING);
+    head.headers.insert(ACCEPT, accept.parse().or(Err(Refusal::Malformed))?);
+    head.headers.insert("impersonate-user", user.parse().or(Err(Refusal::Malformed))?);
+    forward(cluster, head, Bytes::new()).await
+}
+
+/// The `Accept` header for the cluster. Only JSON can be translated, or be split into events.
+fn json_forms(headers: &HeaderMap) -> String {
+    let accept = headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    let forms = accept.split(',').map(str::trim).filter(|form| form.starts_with(JSON));
+    forms.chain([JSON, "*/*"]).collect::<Vec<_>>().join(",")
 }
 
 fn streaming(lines: impl Stream<Item = Bytes> + Send + 'static) -> Response<ResponseBody> {

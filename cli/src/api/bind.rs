@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use hanse_delivery::annotation;
 use hanse_delivery::plan::Plan;
-use hanse_delivery::record::{CLUSTER, PREFIX};
+use hanse_delivery::record::{CLUSTER, DISCARD, Leaving, PREFIX};
 use hanse_schema::export::BUILT_IN_EXPORTS;
 use hanse_schema::export::decision::{Decision, about, decision, is_same, resource_name};
 use hanse_schema::value::{items, text};
@@ -34,6 +34,9 @@ pub(super) struct Bind {
     /// The cluster in which the objects run, if the export names several [default: the one for the workspace's region]
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
+    /// Let the move to --cluster delete what exists only in the old cluster, such as a Secret that a pod has made
+    #[arg(long, requires = "cluster")]
+    force: bool,
 }
 
 impl Bind {
@@ -96,7 +99,16 @@ impl Bind {
         binding["spec"]["permissionClaims"] =
             self.decisions(claims, items(&stored["spec"]["permissionClaims"]))?.into();
         self.choose_cluster(&mut binding, Plan::of(stored).is_some())?;
+        if let Some(old_cluster) = self.cluster_to_leave(stored).filter(|_| self.force) {
+            binding["metadata"]["annotations"][DISCARD] = old_cluster.into();
+        }
         kube.store(collection, &binding)
+    }
+
+    /// The cluster that a binding leaves by this command, or is leaving already.
+    fn cluster_to_leave(&self, binding: &Value) -> Option<String> {
+        let present = annotation(binding, CLUSTER).filter(|present| Some(*present) != self.cluster.as_deref());
+        present.map(str::to_owned).or_else(|| Some(Leaving::any(binding)?.cluster))
     }
 
     /// The workspace's home resolves the path itself, and may be more current than the catalog. Accepts claims only if

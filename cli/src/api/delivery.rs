@@ -1,8 +1,9 @@
 //! Describes, for a consumer, an export whose objects are delivered to a cluster.
 
 use hanse_delivery::annotation;
+use hanse_delivery::order::condition;
 use hanse_delivery::plan::{Destination, Plan};
-use hanse_delivery::record::{CLUSTER, Leaving, PREFIX, Record};
+use hanse_delivery::record::{CLUSTER, CLUSTER_REACHABLE, Leaving, PREFIX, Record, discards};
 use serde_json::{Value, json};
 
 /// What the catalog says of a plan.
@@ -24,18 +25,41 @@ pub(super) fn offered(plan: &Plan) -> Vec<String> {
     terms.chain([claims.to_owned()]).collect()
 }
 
-/// The line that says where the objects of a binding run. `None` for a binding without a cluster.
-pub(super) fn destination(binding: &Value) -> Option<String> {
-    let cluster = annotation(binding, CLUSTER).filter(|_| Plan::of(binding).is_some())?;
-    let leaving = Leaving::any(binding).map(|own| match own.is_released {
-        true => format!("; it is leaving cluster {}, whose agent is to delete its namespaces", own.cluster),
-        false => format!("; it is leaving cluster {}, where all runs on until {cluster} is ready", own.cluster),
-    });
+/// The lines that say where the objects of a binding run. There are none for a binding without a cluster.
+pub(super) fn destination(binding: &Value) -> Vec<String> {
+    let Some((cluster, plan)) = annotation(binding, CLUSTER).zip(Plan::of(binding)) else { return Vec::new() };
     let place = match annotation(binding, PREFIX) {
         Some(prefix) => format!("  delivers to cluster {cluster}, where its namespaces begin with {prefix}"),
         None => format!("  delivers to cluster {cluster}, whose agent has not given it a prefix yet"),
     };
-    Some(place + &leaving.unwrap_or_default())
+    let leaving = Leaving::any(binding).map(|leaving| progress(binding, cluster, &leaving));
+    let absence = absence(binding).map(|message| format!("  {message}"));
+    let version = plan.clusters.get(cluster).and_then(|cluster| cluster.version.as_ref());
+    let version = version.map(|version| format!("  cluster {cluster} was published with Kubernetes {version}"));
+    [place + &leaving.unwrap_or_default()].into_iter().chain(version).chain(absence).collect()
+}
+
+/// What a move to a cluster waits for.
+fn progress(binding: &Value, cluster: &str, leaving: &Leaving) -> String {
+    let Leaving { cluster: old, is_released, addressed, leftovers, .. } = leaving;
+    let state = if !leftovers.is_empty() && !discards(binding, old) {
+        format!(
+            "where all runs on because these exist only there: {}. To delete them, bind --cluster {cluster} --force; to go back, bind --cluster {old}",
+            leftovers.join(", ")
+        )
+    } else if *is_released {
+        "whose agent is to delete its namespaces".to_owned()
+    } else if let Some(first) = addressed.first() {
+        format!("where all runs on until {cluster} is ready, and has given new addresses, as to {first}")
+    } else {
+        format!("where all runs on until {cluster} is ready")
+    };
+    format!("; it is leaving cluster {old}, {state}")
+}
+
+/// Since when a binding's cluster is away, if it is.
+pub(super) fn absence(binding: &Value) -> Option<&str> {
+    condition(binding, CLUSTER_REACHABLE)["message"].as_str()
 }
 
 /// The same for `-o json`; null for a binding of an ordinary export.

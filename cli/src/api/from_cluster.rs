@@ -1,6 +1,7 @@
 //! `hanse api publish --from`: takes the schemas from a mounted cluster, and stores its owner's consent there.
 
 mod definition;
+mod limits;
 mod template;
 mod workloads;
 
@@ -136,15 +137,17 @@ impl FromCluster {
                 return refused(format!("there is no region {unknown}: `kubectl config get-contexts` lists them"));
             }
             plan.lost.remove(&offer.consent.cluster);
-            plan.clusters.insert(offer.consent.cluster.clone(), Destination { mount, regions });
+            let version = plan.has_workloads().then(|| version_of(kube, &offer.from)).flatten();
+            plan.clusters.insert(offer.consent.cluster.clone(), Destination { mount, regions, version });
         }
         if is_first && self.withdraw {
             return Ok(Some(offer));
         }
         if is_first {
-            let claims =
-                [items(&export["spec"]["permissionClaims"]).to_vec(), claims(export, plan.has_workloads())].concat();
-            export["spec"]["permissionClaims"] = claims.into();
+            add_claims(export, &claims_of_delivery(plan.has_workloads()));
+        }
+        if offer.consent.carries_limits && offer.stored.as_ref().is_none_or(|stored| !stored.carries_limits) {
+            add_claims(export, &limits::CLAIMS);
         }
         export["metadata"]["annotations"][PLAN] = json!(plan).to_string().into();
         Ok(Some(offer))
@@ -153,17 +156,16 @@ impl FromCluster {
     /// Marks the cluster as lost in the plan of `export`, and says what follows. Its mount may be gone, too.
     pub(super) fn declare_lost(&self, kube: &Kube, workspace: &str, export: &mut Value) -> Result<String, ClientError> {
         let from = join(Some(workspace), self.from.as_deref().unwrap_or_default()).map_err(ClientError::Refused)?;
-        let (mut plan, mount) = (Plan::of(export).unwrap_or_default(), mount_of(kube, &from)?);
-        if Plan::of(export).is_none() {
+        let Some(mut plan) = Plan::of(export) else {
             return refused("the export names no cluster: check --export and the workspace".to_owned());
-        }
-        let mounted = plan.clusters.iter().find(|(_, own)| Some(&own.mount) == mount.as_ref()).map(|(name, _)| name);
-        let Some(name) = self.cluster_name.as_ref().or(mounted).cloned() else {
-            let known = plan.cluster_names();
-            return refused(format!("{from} is none of the export's clusters ({known}): name one with --cluster-name"));
         };
-        if mounted.is_some_and(|mounted| *mounted != name) {
-            return refused(format!("the export has {from} under another name than {name}: leave out --cluster-name"));
+        let mounted = self.name(&plan, &from, &mount_of(kube, &from)?.unwrap_or_default())?;
+        let name = self.cluster_name.clone().unwrap_or(mounted);
+        if !plan.clusters.contains_key(&name) && !plan.has_lost(Some(&name)) {
+            let (given, known) = (self.cluster_name.as_ref().unwrap_or(&from), plan.cluster_names());
+            return refused(format!(
+                "{given} is none of the export's clusters ({known}): name one with --cluster-name"
+            ));
         }
 
         plan.clusters.remove(&name);
@@ -257,46 +259,19 @@ impl FromCluster {
                 "an export offers either workloads or the kinds of an operator: give each its own --export".to_owned(),
             );
         }
-        let (stored, mut documents) = (offer.stored.clone().unwrap_or_default(), BTreeMap::new());
+        let stored = offer.stored.clone().unwrap_or_default();
         let had_daemon_sets = plan.orders.iter().any(|own| own == workloads::DAEMON_SETS);
-        let daemon_sets = self.daemon_sets.unwrap_or(had_daemon_sets).then_some(workloads::DAEMON_SETS);
-        let orders = workloads::ORDERS.into_iter().chain(daemon_sets).map(|name| (name, true));
-        for (name, is_order) in
-            orders.chain(workloads::ASKED.into_iter().chain([workloads::METRICS]).map(|name| (name, false)))
-        {
-            let (plural, path) = workloads::place(name);
-            let (discovery, openapi) = documents.entry(path.clone()).or_insert_with(|| {
-                let read = |start: &str| {
-                    kube.get(&format!("/clusters/{}/{start}{path}", offer.from)).map_err(|error| error.to_string())
-                };
-                (read(""), read("openapi/v3/"))
-            });
-            let read = discovery
-                .as_ref()
-                .and_then(|discovery| Ok(workloads::definition(plural, discovery, openapi.as_ref()?)));
-            let mut crd = match read {
-                Ok(Some(crd)) => crd,
-                _ if name == workloads::METRICS => continue,
-                other => {
-                    return refused(format!(
-                        "{} does not describe {name}: {}",
-                        offer.from,
-                        other.err().map_or("it has no such kind", |why| why)
-                    ));
-                }
-            };
-            let resource = definition::adapt(&mut crd, is_order, &mut offer.lines)
-                .map_err(|why| ClientError::Refused(format!("{name} {why}")))?;
-            offer.consent.products.extend(workloads::ALSO_PRODUCTS.contains(&name).then(|| resource.clone()));
-            if is_order { &mut offer.consent.orders } else { &mut offer.consent.asked }.push(resource);
-            offer.definitions.push(crd);
-        }
-        [plan.orders, plan.asked] =
-            [&offer.consent.orders, &offer.consent.asked].map(|all| all.iter().map(Resource::name).collect());
-        let dropped = stored.orders.into_iter().filter(|own| !plan.orders.contains(&own.name()));
-        dropped.into_iter().try_for_each(|resource| offer.keep_while_delivered(kube, resource))?;
-        offer.consent.template = self.template.as_deref().map_or(Ok(stored.template), template::read)?;
-        workloads::secure(&mut offer.consent.template);
+        offer.read_workload_kinds(kube, self.daemon_sets.unwrap_or(had_daemon_sets))?;
+
+        let consent = &offer.consent;
+        plan.orders = consent.orders.iter().map(Resource::name).collect();
+        plan.asked = consent.asked.iter().chain(&consent.classes).map(Resource::name).collect();
+        let dropped = stored.orders.iter().filter(|own| !plan.orders.contains(&own.name()));
+        dropped.cloned().try_for_each(|resource| offer.keep_while_delivered(kube, resource))?;
+
+        let template = self.template.as_deref().map(template::read).transpose()?;
+        let lines = limits::set(kube, &offer.from, &mut offer.consent, offer.stored.as_ref(), template);
+        offer.lines.extend(lines);
         Ok(())
     }
 
@@ -352,18 +327,33 @@ fn export_id(kube: &Kube, workspace: &str, export: &Value) -> Result<String, Cli
     Ok(format!("{}:{}", text(&tried["metadata"]["annotations"]["kcp.io/cluster"]), text(&tried["metadata"]["name"])))
 }
 
-/// The claims that a delivery needs, and that the export lacks.
-fn claims(export: &Value, has_workloads: bool) -> Vec<Value> {
+/// The group, the resource and the verbs of a permission claim.
+type Claim = (&'static str, &'static str, &'static [&'static str]);
+
+/// The claims that a delivery needs.
+fn claims_of_delivery(has_workloads: bool) -> Vec<Claim> {
     let (read, both_ways) =
         (&["get", "list", "watch"][..], &["get", "list", "watch", "create", "update", "delete"][..]);
     let of_inputs = if has_workloads { read } else { both_ways };
     let needed = [("", "secrets", of_inputs), ("", "configmaps", of_inputs), ("", "events", &["create", "patch"])];
     let of_accounts = [("", "serviceaccounts", read), (RBAC, "roles", read), (RBAC, "rolebindings", read)];
-    let has = |resource: &str| items(&export["spec"]["permissionClaims"]).iter().any(|own| own["resource"] == resource);
-    let all = needed.into_iter().chain(of_accounts.into_iter().filter(|_| has_workloads));
-    all.filter(|(_, resource, _)| !has(resource))
-        .map(|(group, resource, verbs)| json!({"group": group, "resource": resource, "verbs": verbs}))
-        .collect()
+    needed.into_iter().chain(of_accounts.into_iter().filter(|_| has_workloads)).collect()
+}
+
+/// Gives an export those of the claims that it lacks.
+fn add_claims(export: &mut Value, claims: &[Claim]) {
+    let mut all = items(&export["spec"]["permissionClaims"]).to_vec();
+    for (group, resource, verbs) in claims {
+        if all.iter().all(|claim| claim["resource"] != *resource) {
+            all.push(json!({"group": group, "resource": resource, "verbs": verbs}));
+        }
+    }
+    export["spec"]["permissionClaims"] = all.into();
+}
+
+/// A mounted cluster's version of Kubernetes.
+fn version_of(kube: &Kube, from: &str) -> Option<String> {
+    kube.get(&format!("/clusters/{from}/version")).ok()?["gitVersion"].as_str().map(str::to_owned)
 }
 
 /// Explains a 403 of the cluster.
@@ -406,6 +396,47 @@ impl Offer {
         Ok(resources)
     }
 
+    fn read_workload_kinds(&mut self, kube: &Kube, with_daemon_sets: bool) -> Result<(), ClientError> {
+        let orders = workloads::ORDERS.into_iter().chain(with_daemon_sets.then_some(workloads::DAEMON_SETS));
+        let asked = workloads::ASKED.into_iter().chain([workloads::METRICS]).chain(workloads::CLASSES);
+        let mut documents = BTreeMap::new();
+        for (name, is_order) in orders.map(|name| (name, true)).chain(asked.map(|name| (name, false))) {
+            let (plural, path) = workloads::place(name);
+            let (discovery, openapi) = documents.entry(path.clone()).or_insert_with(|| {
+                let read = |start: &str| {
+                    kube.get(&format!("/clusters/{}/{start}{path}", self.from)).map_err(|error| error.to_string())
+                };
+                (read(""), read("openapi/v3/"))
+            });
+            let read = discovery
+                .as_ref()
+                .and_then(|discovery| Ok(workloads::definition(plural, discovery, openapi.as_ref()?)));
+            let mut crd = match read {
+                Ok(Some(crd)) => crd,
+                _ if name == workloads::METRICS => continue,
+                other => {
+                    let why = other.err().map_or("it has no such kind", |why| why);
+                    return refused(format!("{} does not describe {name}: {why}", self.from));
+                }
+            };
+
+            let resource = definition::adapt(&mut crd, is_order, &mut self.lines)
+                .map_err(|why| ClientError::Refused(format!("{name} {why}")))?;
+            let consent = &mut self.consent;
+            consent.products.extend(workloads::ALSO_PRODUCTS.contains(&name).then(|| resource.clone()));
+            if workloads::CLASSES.contains(&name) {
+                crd["spec"]["scope"] = "Cluster".into();
+                consent.classes.push(resource);
+            } else if is_order {
+                consent.orders.push(resource);
+            } else {
+                consent.asked.push(resource);
+            }
+            self.definitions.push(crd);
+        }
+        Ok(())
+    }
+
     /// Leaves a pruned kind in the consent while it has copies. They need their inputs, and their deletion an agent.
     fn keep_while_delivered(&mut self, kube: &Kube, resource: Resource) -> Result<(), ClientError> {
         let copies =
@@ -431,7 +462,8 @@ impl Offer {
         if self.stored.as_ref() == Some(&self.consent) {
             return vec![format!("= the consent of {}", self.from)];
         }
-        let Consent { orders, products, asked, actions, shared_namespaces, template, mounts, .. } = &self.consent;
+        let Consent { orders, products, asked, classes, actions, shared_namespaces, template, mounts, .. } =
+            &self.consent;
         let names = |all: &[Resource]| all.iter().map(Resource::name).collect::<Vec<_>>();
         let objects = template
             .iter()
@@ -440,6 +472,7 @@ impl Offer {
             ("writes", names(orders)),
             ("returns", names(products)),
             ("lets consumers ask for", names(asked)),
+            ("lets consumers read the cluster's", names(classes)),
             ("passes on requests for", actions.clone()),
             ("gives each namespace", objects.collect()),
             ("lets orders name the namespaces", shared_namespaces.clone()),

@@ -104,11 +104,14 @@ fn described(binding: &Value, workspace: &str) -> Vec<String> {
         let export = bound_to(binding).map(escaped).join(":");
         lines.push(format!("    to read and decide them: hanse api bind :{export} -w :{workspace}"));
     }
-    lines.push(match is_watched(binding) {
-        Some(true) => "  a provider has lately watched this workspace".to_owned(),
-        Some(false) => format!("  {}", text(&condition(binding, WATCHING)["message"])),
-        None => "  whether a provider watches is not known: this region has a daemon of an older version".to_owned(),
-    });
+    let watching = match is_watched(binding) {
+        Some(true) => "a provider has lately watched this workspace",
+        Some(false) => text(&condition(binding, WATCHING)["message"]),
+        None => "whether a provider watches is not known: this region has a daemon of an older version",
+    };
+    if delivery::absence(binding).is_none() {
+        lines.push(format!("  {watching}"));
+    }
     lines.extend(problems(binding).iter().map(|problem| format!("  {problem}")));
     lines
 }

@@ -1,10 +1,12 @@
 //! Writes the status of ResourceQuotas: the hard limits and the current use.
 //!
 //! The status is informational: the store enforces a quota in the transaction that creates an object. The numbers come
-//! from the store's own counters, so nothing is listed. Compute resources such as cpu and memory always show zero use,
-//! because there are no pods.
+//! from the store's own counters, so nothing is listed. Pods, and resources such as cpu and memory, are used only in a
+//! cluster. Its agent reports that use in an annotation.
 
 use hanse_base::id::ClusterId;
+use hanse_delivery::annotation;
+use hanse_delivery::order::USED;
 use hanse_schema::export::shown_name;
 use hanse_schema::kind::Subresource;
 use hanse_schema::quantity::Quantity;
@@ -94,8 +96,11 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
     // Scopes select pods only, so a scoped quota counts nothing.
     let scoped = list("/spec/scopes") || list("/spec/scopeSelector/matchExpressions");
     let namespace = (!is_cluster_scoped(place.1, quota)).then_some(place.1);
+    let in_cluster: Value =
+        annotation(quota, USED).and_then(|used| serde_json::from_str(used).ok()).unwrap_or_default();
     let mut used = Map::new();
     for item in hard.keys() {
+        let reported = in_cluster[item].as_str().and_then(|amount| Quantity::parse(amount).ok());
         let number = match resource_of(item) {
             Some(_) if scoped => 0,
             Some(resource) => {
@@ -104,11 +109,12 @@ fn status(state: &State, place: &(ClusterId, &str), quota: &Value) -> Map<String
                 let (cluster, namespace) = (Some(place.0.clone()), namespace.map(str::to_owned));
                 state.count(&Scope { resource: resource.to_owned(), cluster, namespace })
             }
-            None if UNUSED.contains(&item.as_str()) || item.contains("requests.storage") => 0,
+            None if reported.is_some() || UNUSED.contains(&item.as_str()) || item.contains("requests.storage") => 0,
             None => continue,
         };
-        let number = Quantity::whole(i64::try_from(number).unwrap_or(i64::MAX));
-        used.insert(item.clone(), number.to_string().into());
+        let counted = Quantity::whole(i64::try_from(number).unwrap_or(i64::MAX));
+        let amount = reported.filter(|_| number == 0).unwrap_or(counted);
+        used.insert(item.clone(), amount.to_string().into());
     }
     let mut status = Map::new();
     status.insert("hard".to_owned(), hard.into());

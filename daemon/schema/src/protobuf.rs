@@ -11,6 +11,7 @@
 mod encode;
 mod message;
 mod wire;
+mod workloads;
 mod writer;
 
 use serde_json::{Map, Value};
@@ -80,31 +81,22 @@ pub fn decode_type(descriptor: &'static TypeDescriptor, body: &[u8]) -> Result<V
     Ok(Value::Object(slots.build()))
 }
 
-/// Splits the body of a kind whose fields are not known here. Returns its `apiVersion`, `kind` and `metadata`, and the
-/// body with a metadata that has only a name.
+/// Decodes an object of one of Kubernetes' workload kinds, given as API version and kind. `None` for any other kind.
 ///
 /// # Errors
 /// The body is malformed, or of another kind.
-pub fn split_metadata(kind: &Kind, body: &[u8]) -> Result<(Value, Vec<u8>), DecodeError> {
-    let object = decode_type(&PARTIAL_OBJECT_METADATA, body)?;
-    if object["kind"] != *kind.kind || object["apiVersion"] != kind.api_version() {
-        return Err(DecodeError::Malformed(format!("the body is no {} of {}", kind.kind, kind.api_version())));
+pub fn decode_workload((api_version, kind): (&str, &str), body: &[u8]) -> Result<Option<Value>, DecodeError> {
+    let Some(descriptor) = workloads::descriptor(kind) else { return Ok(None) };
+    let envelope = Envelope::read(body).map_err(|error| refused(kind, body, &error))?;
+    if envelope.kind.as_deref() != Some(kind) || envelope.api_version.as_deref() != Some(api_version) {
+        return Err(DecodeError::Malformed(format!("the body is no {kind} of {api_version}")));
     }
-    let malformed = |error: WireError| DecodeError::Malformed(error.to_string());
-    let mut reader = Reader::new("Object", Envelope::read(body).map_err(malformed)?.raw);
-    let mut out = envelope((&kind.api_version(), &kind.kind), body.len());
-    let (raw, metadata) = (out.open(2), out.open(1));
-    out.piece(1, object["metadata"]["name"].as_str().filter(|name| !name.is_empty()).unwrap_or("generated").as_bytes());
-    out.close(metadata);
-    while let Some((number, wire)) = reader.next().map_err(malformed)? {
-        match wire {
-            Wire::Bytes(bytes) if number != 1 => out.piece(number, bytes),
-            _ => {}
-        }
-    }
-    out.close(raw);
-    out.raw(ENVELOPE_END);
-    Ok((object, out.into_bytes()))
+
+    let mut slots = Slots::new(descriptor);
+    slots.merge(envelope.raw).map_err(|error| DecodeError::Malformed(format!("{kind}: {error}")))?;
+    let mut object = Map::from_iter([("apiVersion".to_owned(), api_version.into()), ("kind".to_owned(), kind.into())]);
+    object.extend(slots.build());
+    Ok(Some(object.into()))
 }
 
 /// The reason that an object cannot be encoded. Stored objects are in canonical form, so they never cause `Content`.

@@ -59,6 +59,8 @@ pub const WITH_DRILLS: u8 = 8;
 pub const WITH_LOST_ROOT: u8 = 8;
 /// The first format in which [tombstones](crate::tombstone) count against budgets, and are forgotten.
 pub const WITH_TOMBSTONE_EXPIRY: u8 = 8;
+/// The first format in which every leader maintains the condition `ClusterReachable` of bindings.
+pub const WITH_CLUSTER_REACHABILITY: u8 = 8;
 
 /// A committed command that only newer programs can read. The replica must stop: skipping the command would make its
 /// state diverge permanently.

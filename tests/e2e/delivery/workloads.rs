@@ -28,6 +28,7 @@ second() { kubectl --kubeconfig second.kubeconfig -n shop-default "$@"; }
 pods() { echo "template: {metadata: {labels: {app: $1}}, spec: {containers: [{name: main, image: one, $3}], $2}}"; }
 deployment() { echo "!!map {apiVersion: apps/v1, kind: Deployment, metadata: {name: $1}, spec: {selector: {matchLabels: {app: $1}}, $(pods "$@")}}"; }
 finish() { for pod in $(there get pods -l job-name=$1 -o name); do there patch $pod --subresource status -p '{"status": {"phase": "Succeeded"}}'; done; }
+give_address() { $1 patch ingress web --subresource status -p '{"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}'; }
 may() { there auth can-i --as system:serviceaccount:shop-default:app "$@"; }
 "#;
 
@@ -156,8 +157,12 @@ const ASKED: &[Step] = &[
 const MOVING: &[Step] = &[
     fails("hanse api bind --kubeconfig alice root:compute --cluster second", &["the data of volumes cannot move", "default/data-db-0"]),
     works("a delete statefulset db && a delete pvc data-db-0 && gone there get pvc data-db-0 && gone a get pvc data-db-0", &[]),
+    fails(
+        "hanse api bind --kubeconfig alice root:compute --cluster second",
+        &["exist only in cluster kube", "delete them: Secret default/planted, Pod default/safe. Save"],
+    ),
     works(
-        "there get pods -l app=web -o name >before && hanse api bind --kubeconfig alice root:compute --cluster second
+        "there get pods -l app=web -o name >before && hanse api bind --kubeconfig alice root:compute --cluster second --force
          shows deployment.apps/web kubectl --kubeconfig second.kubeconfig get deployments -n shop-default -o name && shows 0/1 a get deploy web && hanse api status --kubeconfig alice",
         &["is leaving cluster kube, where all runs on until second is ready"],
     ),
@@ -166,6 +171,7 @@ const MOVING: &[Step] = &[
          shows Terminating kubectl --kubeconfig second.kubeconfig get namespace shop-default && there get pods -l app=web -o name | diff - before",
         &[],
     ),
+    works("give_address there && shows 192.0.2.1 a get ingress web", &[]),
 ];
 
 /// Both clusters have a node now. The move begins while the old cluster's agent is down, and the team's region restarts.
@@ -176,7 +182,17 @@ const MOVING_ON: &[Step] = &[
     ),
     works(
         "there get pods -l app=web -o name | diff - before && hanse api status --kubeconfig alice",
-        &["is leaving cluster kube"],
+        &["is leaving cluster kube", "new addresses, as to ingresses/default/web"],
+    ),
+];
+const HELD: &[Step] = &[
+    works(
+        "shows 1/1 a get deploy web && hanse api status --kubeconfig alice && give_address second",
+        &["until second is ready"],
+    ),
+    works(
+        "shows 'exist only there' hanse api status --kubeconfig alice && there get secret planted && hanse api bind --kubeconfig alice root:compute --cluster second --force",
+        &["Secret default/planted, Pod default/safe"],
     ),
 ];
 const MOVED: &[Step] = &[works(
@@ -193,6 +209,11 @@ const BEFORE_LOSS: &[Step] = &[works(
     &[],
 )];
 const LOST: &[Step] = &[
+    works(
+        "set -e; shows 'cluster second has been away since 2' hanse api status --kubeconfig alice; hanse ws create :root:late --region eu
+         hanse api bind -w :root:late root:compute; shows 'away since 2' a get deploy web -o jsonpath='{..message}'; a get events | grep ClusterAway",
+        &["delivers to cluster kube"],
+    ),
     works("a delete service web --wait=false && a get service web && ! a delete pvc data-db-0", &["out of reach"]),
     works("hanse api publish --from root:second --export compute --withdraw --force", &["second is declared lost"]),
     works(
@@ -240,7 +261,7 @@ fn workloads_run_by_the_rules_of_the_manual() -> Result<()> {
     rig.federation.start("us-1")?;
     runtime.block_on(rig.federation.ready("us-1"))?;
     runtime.block_on(rig.start_agent())?;
-    results.extend([MOVED, BEFORE_LOSS].map(|steps| shell.run_all(steps)));
+    results.extend([HELD, MOVED, BEFORE_LOSS].map(|steps| shell.run_all(steps)));
     drop((other_agent, second));
     results.push(shell.run_all(LOST));
     let wrong: Vec<String> = results.into_iter().filter_map(|result| Some(format!("{:#}", result.err()?))).collect();

@@ -24,6 +24,7 @@ use crate::target::Target;
 pub(crate) const TARGETS: &[Target] = &[
     Target { name: "json-object", run: json_object, seeds: json_objects },
     Target { name: "protobuf-object", run: protobuf_object, seeds: protobuf_objects },
+    Target { name: "protobuf-workload", run: protobuf_workload, seeds: protobuf_workloads },
     Target { name: "json-patch", run: |bytes| patch(PatchType::Json, bytes), seeds: json_patches },
     Target { name: "merge-patch", run: |bytes| patch(PatchType::Merge, bytes), seeds: merge_patches },
     Target { name: "strategic-patch", run: |bytes| patch(PatchType::Strategic, bytes), seeds: strategic_patches },
@@ -165,6 +166,20 @@ fn protobuf_objects() -> Vec<Vec<u8>> {
         Some(choosing(group, name, &written))
     });
     written.collect()
+}
+
+/// Input: the body of a Service. Its message is also read as that of a CronJob, whose types are the deepest.
+fn protobuf_workload(bytes: &[u8]) -> bool {
+    if let Some(at) = bytes.windows(7).position(|word| word == b"Service") {
+        let mut renamed = bytes.to_vec();
+        renamed[at..at + 7].copy_from_slice(b"CronJob");
+        drop(protobuf::decode_workload(("v1", "CronJob"), &renamed));
+    }
+    protobuf::decode_workload(("v1", "Service"), bytes).is_ok()
+}
+
+fn protobuf_workloads() -> Vec<Vec<u8>> {
+    vec![include_bytes!("../../../daemon/schema/src/protobuf/service.pb").to_vec()]
 }
 
 /// Input: an object and a patch, separated by a zero byte. The result is an object of the kind, or is rejected.

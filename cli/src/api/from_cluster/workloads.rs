@@ -25,7 +25,13 @@ pub(super) const ASKED: [&str; 5] =
     ["pods", "replicasets.apps", "controllerrevisions.apps", "endpoints", "endpointslices.discovery.k8s.io"];
 /// Asked too, where the cluster serves it.
 pub(super) const METRICS: &str = "pods.metrics.k8s.io";
-const POD_SECURITY: &str = "pod-security.kubernetes.io";
+/// The cluster-scoped resources that workloads name, and that consumers read.
+pub(super) const CLASSES: [&str; 4] = [
+    "storageclasses.storage.k8s.io",
+    "ingressclasses.networking.k8s.io",
+    "priorityclasses.scheduling.k8s.io",
+    "runtimeclasses.node.k8s.io",
+];
 /// Deeper than any type of Kubernetes. What lies below takes any field.
 const DEPTH_MAX: usize = 24;
 /// Deeper fields keep the first sentence of their descriptions. Seven kinds repeat those of a pod.
@@ -111,21 +117,6 @@ fn structural(given: &Value, types: &Value, depth: usize) -> Value {
     schema
 }
 
-/// Gives the namespaces Pod Security's level `baseline`, unless the template names one.
-pub(super) fn secure(template: &mut Vec<Value>) {
-    if !template.iter().any(|own| own["kind"] == "Namespace") {
-        template.insert(0, json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {}}));
-    }
-    for namespace in template.iter_mut().filter(|own| own["kind"] == "Namespace") {
-        let labels = &mut namespace["metadata"]["labels"];
-        let level = labels[format!("{POD_SECURITY}/enforce")].as_str().unwrap_or("baseline").to_owned();
-        // A workload is only warned of; its pods are refused.
-        for mode in ["enforce", "warn"].map(|mode| format!("{POD_SECURITY}/{mode}")) {
-            labels[&mode] = labels[&mode].as_str().unwrap_or(&level).into();
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -141,16 +132,5 @@ mod tests {
         assert_eq!((&item["required"], &item["properties"]["port"]), (&json!(["port"]), &json!({"type": "integer"})));
         assert_eq!(item["properties"]["protocol"]["default"], "TCP");
         assert_eq!(item["properties"]["size"]["x-kubernetes-preserve-unknown-fields"], true);
-    }
-
-    #[test]
-    fn a_template_without_a_level_gets_baseline() {
-        let own =
-            json!({"kind": "Namespace", "metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}});
-        for (mut template, level) in [(vec![], "baseline"), (vec![own], "restricted")] {
-            secure(&mut template);
-            let labels = template[0]["metadata"]["labels"].as_object().unwrap();
-            assert_eq!(labels.values().collect::<Vec<_>>(), [level, level]);
-        }
     }
 }

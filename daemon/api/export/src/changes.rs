@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hanse_base::id::ClusterId;
+use hanse_delivery::record::CLUSTER_REACHABLE;
 use hanse_schema::decode::FieldValidation;
 use hanse_schema::decode::object::redecode;
 use hanse_schema::export::condition;
@@ -12,7 +13,7 @@ use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
 use hanse_schema::value::{items, text};
 use hanse_store::key::Key;
-use hanse_store::object::Draft;
+use hanse_store::object::{Draft, Object, take_over};
 use hanse_store::state::State;
 use hanse_store::txn::{Operation, Precondition, Txn};
 use serde_json::{Value, json};
@@ -33,7 +34,7 @@ pub(super) const CLAIMS_DECIDED: &str = "PermissionClaimsDecided";
 /// The condition of a binding whose workspace a provider has lately watched.
 pub(super) const PROVIDER_WATCHING: &str = "ProviderWatching";
 /// The conditions that can be false while everything is served.
-const WARNINGS: [&str; 3] = ["PermissionClaimsApplied", CLAIMS_DECIDED, PROVIDER_WATCHING];
+const WARNINGS: [&str; 4] = ["PermissionClaimsApplied", CLAIMS_DECIDED, PROVIDER_WATCHING, CLUSTER_REACHABLE];
 
 /// Reason and message of a condition that is false.
 pub(super) type Problem = (&'static str, String);
@@ -99,6 +100,35 @@ impl<'a> Changes<'a> {
     pub(super) fn delete(&mut self, key: &Key) {
         self.rest_on(key);
         self.txn.operations.push(Operation::Delete(key.clone()));
+    }
+
+    /// Rewrites the candidates among the objects of a resource, as many as fit. `revise` returns whether it has changed one.
+    /// An object whose deletion has begun goes with its last finalizer.
+    pub(super) fn revise_all(
+        &mut self,
+        storage: &str,
+        is_candidate: impl Fn(&Object) -> bool,
+        revise: impl Fn(&mut Value) -> bool,
+    ) -> Result<(), ApiError> {
+        let state = self.state;
+        let all = scope(storage, Some(self.cluster));
+        for (key, stored) in state.list(&all, None).filter(|(_, stored)| is_candidate(stored)) {
+            if self.is_full() {
+                break;
+            }
+            let mut object = parsed(&stored.bytes())?;
+            if !revise(&mut object) {
+                continue;
+            }
+
+            if metadata::is_deleting(&object) && metadata::finalizers(&object).next().is_none() {
+                self.delete(key);
+            } else {
+                take_over(&mut object);
+                self.put_draft(key.clone(), Draft::of(&object).unwrap_or_default());
+            }
+        }
+        Ok(())
     }
 
     /// Adds the precondition that the key is unchanged at commit.

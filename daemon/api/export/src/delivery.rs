@@ -2,12 +2,12 @@
 //!
 //! The agent does the delivery, as a provider at the export's URL. The daemon lets it in ([`agent`]), keeps the
 //! binding's record (`binding`), guards the write path (`write`), and asks the cluster to judge a write (`dry_run`).
-//! For workloads, the cluster also decodes protobuf ([`decoding`]), and a binding can go to another cluster (`moving`).
-//! A cluster that its provider has declared lost holds nothing back (`lost`).
+//! A binding of workloads can go to another cluster (`moving`).
+//! A cluster that is away shows as such (`away`). One that its provider has declared lost holds nothing back (`lost`).
 
 pub mod agent;
+pub(crate) mod away;
 pub(crate) mod binding;
-pub mod decoding;
 mod defaults;
 mod dry_run;
 pub(crate) mod lost;

@@ -26,6 +26,8 @@ pub(super) enum Dependency {
     Content(ClusterId),
     /// Any object of a logical cluster, while that is terminating.
     Ending(ClusterId),
+    /// The wall clock reaching this time, in milliseconds since 1970.
+    Time(u64),
 }
 
 /// The dependencies that each object had when its status was last computed.
@@ -56,6 +58,14 @@ impl Dependencies {
     /// The objects that have a dependency.
     pub(super) fn on(&self, dependency: &Dependency) -> impl Iterator<Item = &Key> + use<'_> {
         self.dependents.get(dependency).into_iter().flatten()
+    }
+
+    /// The earliest [`Dependency::Time`].
+    pub(super) fn next_time_ms(&self) -> Option<u64> {
+        match self.dependents.range(Dependency::Time(0)..).next() {
+            Some((Dependency::Time(time_ms), _)) => Some(*time_ms),
+            _ => None,
+        }
     }
 
     /// Removes and returns the objects that have a dependency. The caller must compute their status again.

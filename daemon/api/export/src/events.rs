@@ -3,6 +3,7 @@
 //! A binding has at most two Events for each such condition: a warning, and its end. Their names derive from the binding
 //! and the reason, so a repetition updates the Event. A workspace without room gets none.
 
+use hanse_delivery::record::CLUSTER_REACHABLE;
 use hanse_schema::export::condition;
 use hanse_schema::metadata;
 use hanse_schema::time::{Moment, Precision};
@@ -24,7 +25,8 @@ const AGE_MS_MAX: u64 = 30 * 60 * 1_000;
 /// `count` is an `int32`, and users may write it.
 const COUNT_MAX: u64 = (1 << 31) - 1;
 /// Each condition, with the message for the end of its warning.
-const REPEATED: [(&str, &str); 2] = [
+const REPEATED: [(&str, &str); 3] = [
+    (CLUSTER_REACHABLE, "the cluster is reachable"),
     (CLAIMS_DECIDED, "all claims of the export are accepted or rejected"),
     (PROVIDER_WATCHING, "a provider watches this workspace"),
 ];

@@ -148,6 +148,10 @@ impl ExportReconciler {
             self.serve(&export).await?;
             self.exports.insert(export);
         }
+        let now_ms = self.services.clock.wall_ms();
+        while let Some(due_ms) = self.dependencies.next_time_ms().filter(|due_ms| *due_ms <= now_ms) {
+            self.wake(&Dependency::Time(due_ms));
+        }
         let state = home.read_local();
         self.note(&state);
         self.spread(&state);
@@ -492,6 +496,9 @@ impl Reconciler for ExportReconciler {
             }
             let next = self.held_back.values().chain(&self.retry_at).chain(&self.providers.check_at).min();
             let timeout = next.map(|at| at.saturating_duration_since(Instant::now()));
+            let now_ms = self.services.clock.wall_ms();
+            let due = self.dependencies.next_time_ms().map(|ms| Duration::from_millis(ms.saturating_sub(now_ms)));
+            let timeout = timeout.into_iter().chain(due).min();
             Ok(Wake { pause, timeout, changes: Some(self.changes()), signal: None })
         })
     }

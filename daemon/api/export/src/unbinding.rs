@@ -3,7 +3,6 @@
 use hanse_delivery::record;
 use hanse_schema::export::{BINDINGS, provider_of};
 use hanse_schema::metadata;
-use hanse_store::object::{Draft, take_over};
 use serde_json::Value;
 
 use super::binding::{FINALIZER, remaining};
@@ -14,7 +13,6 @@ use super::dependency::Dependency;
 use super::offer::Offer;
 use hanse_api_http::status::ApiError;
 use hanse_api_kinds::binding::{Binding, crd_key};
-use hanse_api_kinds::stored_object::parsed;
 use hanse_api_publication::excerpt::scope;
 
 /// Deletes the binding's objects or waits, according to its `deletionPolicy`, and removes the finalizer once it serves
@@ -103,25 +101,14 @@ pub(super) fn remove_unserved(changes: &mut Changes<'_>) {
 /// With `keeps_copies`, an object loses the finalizer by which an agent would delete its copy in a cluster. That needs
 /// no agent, so it also frees a workspace whose cluster is gone.
 fn delete_all(changes: &mut Changes<'_>, storage: &str, keeps_copies: bool) -> Result<(), ApiError> {
-    let (state, all) = (changes.state, scope(storage, Some(changes.cluster)));
-    for (key, object) in state.list(&all, None).filter(|(_, object)| keeps_copies || !object.deleting()) {
-        if changes.is_full() {
-            break;
+    let now = changes.now.clone();
+    let delete = |object: &mut Value| {
+        let is_released = keeps_copies && remove_finalizer(object);
+        let begins = !metadata::is_deleting(object);
+        if begins {
+            metadata::begin_deletion(object, &now);
         }
-        let mut value = parsed(&object.bytes())?;
-        let is_released = keeps_copies && remove_finalizer(&mut value);
-        if !is_released && object.deleting() {
-            continue;
-        }
-        if metadata::finalizers(&value).next().is_none() {
-            changes.delete(key);
-            continue;
-        }
-        if !object.deleting() {
-            metadata::begin_deletion(&mut value, &changes.now);
-        }
-        take_over(&mut value);
-        changes.put_draft(key.clone(), Draft::of(&value).unwrap_or_default());
-    }
-    Ok(())
+        is_released || begins
+    };
+    changes.revise_all(storage, |object| keeps_copies || !object.deleting(), delete)
 }

@@ -96,6 +96,7 @@ fn reconcile(changes: &mut Changes<'_>, keys: &BTreeSet<Key>) -> Result<(), ApiE
         } else {
             events::record(changes, &object)?;
             delivery::lost::release_orders(changes, &object)?;
+            delivery::away::mark_orders(changes, &object)?;
             changes.put(BINDINGS, object)?;
         }
     }

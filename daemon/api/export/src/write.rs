@@ -164,7 +164,7 @@ async fn own_kind(
         drop(crd::catch_up(services, context.user, &offer.origin.cluster, &offer.name).await);
     }
     if storage == BINDINGS {
-        delivery::write::of_binding(context, cluster, object, old)?;
+        Box::pin(delivery::write::of_binding(context, cluster, object, old)).await?;
     }
     cache::admission::check(context, cluster, object, old).await?;
     let lock = services.crds.writers.take(cluster).await;

@@ -15,6 +15,8 @@ use hanse_api_publication::excerpt::{AGENTS, MOUNTS};
 
 /// The `apiVersion` of ClusterMounts and ClusterAgents.
 pub const API_VERSION: &str = "mounts.hanse.dev/v1alpha1";
+/// The condition of a mounted Workspace that says whether its cluster answers.
+pub const READY_CONDITION: &str = "WorkspaceMountReady";
 /// Annotation of a new mounted Workspace: the user who administers it in place of its creator.
 pub const OWNER_ANNOTATION: &str = "mounts.hanse.dev/owner";
 

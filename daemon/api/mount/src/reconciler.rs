@@ -27,7 +27,7 @@ use serde_json::{Value, json};
 
 use super::by_url;
 use super::egress_checks::EgressChecks;
-use super::object::{self, Agent, Mount, reference, time};
+use super::object::{self, Agent, Mount, READY_CONDITION, reference, time};
 use super::presence::Presence;
 use super::tunnels::Tunnels;
 use hanse_api_egress::Egress;
@@ -42,7 +42,6 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// `lastContact` of a connected agent is written this often.
 const CONTACT_INTERVAL_MS: u64 = 60_000;
 const AT_ONCE_MAX: usize = 64;
-const CONDITION: &str = "WorkspaceMountReady";
 /// The phase of a ClusterMount whose object does not exist.
 pub(crate) const NOT_FOUND: &str = "Unknown";
 
@@ -256,7 +255,7 @@ pub(crate) fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_
     let condition = condition(status, &message, &time(now_ms));
     let (old, mut conditions) =
         (text(&workspace["status"]["phase"]), items(&workspace["status"]["conditions"]).to_vec());
-    let had = conditions.extract_if(.., |condition| condition["type"] == CONDITION).last();
+    let had = conditions.extract_if(.., |condition| condition["type"] == READY_CONDITION).last();
     if !["Ready", "Unavailable"].contains(&old)
         || old == phase
             && had.is_some_and(|had| ["status", "message"].iter().all(|field| had[field] == condition[field]))
@@ -277,10 +276,10 @@ pub(crate) fn row(state: &State, key: &Key, id: &ClusterId, status: &Value, now_
 /// The condition of a Workspace whose ClusterMount has this status.
 pub(crate) fn condition(status: &Value, message: &str, now: &str) -> Value {
     if status["phase"] == "Ready" {
-        return json!({"type": CONDITION, "status": "True", "lastTransitionTime": now});
+        return json!({"type": READY_CONDITION, "status": "True", "lastTransitionTime": now});
     }
     let reason = if status["phase"] == NOT_FOUND { "MountObjectNotFound" } else { "MountObjectNotReady" };
     json!({
-        "type": CONDITION, "status": "False", "lastTransitionTime": now, "severity": "Error", "reason": reason, "message": message,
+        "type": READY_CONDITION, "status": "False", "lastTransitionTime": now, "severity": "Error", "reason": reason, "message": message,
     })
 }

@@ -329,7 +329,7 @@ async fn serve_bound(
         maximum::check(services, &key, &authenticated.user, cluster.as_str(), &Action::of(&authenticated.request))
             .await?;
         if let Some(workload) = Workload::of(services, cluster, &target.found.kind) {
-            let mut decoded = Box::pin(workload.decoded(services, authenticated)).await?;
+            let mut decoded = Box::pin(workload.decoded(authenticated)).await?;
             let mut authenticated = authenticated.with_body(decoded.as_mut());
             return match Box::pin(workload.ask(services, &mut authenticated)).await? {
                 Some(response) => Ok(response),

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use super::wire::{Reader, Wire, WireError, low_half};
+use super::workloads::{INT_OR_STRING, int_or_string};
 use crate::decode::{build, canonical_json, canonical_number, parse, zero};
 use crate::field::{Alternative, Field, FieldKind, TypeDescriptor};
 use crate::json::{DEPTH_MAX, VALUES_MAX};
@@ -201,6 +202,9 @@ impl Slots {
                 Value::Number(canonical_number(number).ok_or_else(why)?)
             }
             FieldKind::Quantity => quantity(field, wire.bytes(name)?)?,
+            FieldKind::Object(descriptor) if std::ptr::eq(*descriptor, &INT_OR_STRING) => {
+                int_or_string(self.object(descriptor, wire.bytes(name)?)?)
+            }
             FieldKind::Object(descriptor) => self.object(descriptor, wire.bytes(name)?)?,
             FieldKind::ObjectOr(descriptor, alternative) => {
                 return self.object_or(field, descriptor, *alternative, wire.bytes(name)?);

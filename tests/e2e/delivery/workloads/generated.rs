@@ -3,6 +3,7 @@
 //!
 //! It draws `HANSE_FIELDS` fields by the seed `HANSE_SEED`. With `--nocapture` it prints its counts.
 
+mod encoder;
 mod manifests;
 mod meant;
 
@@ -18,6 +19,7 @@ use hanse_tests::federation::Federation;
 use http::Method;
 use serde_json::{Value, json};
 
+use self::encoder::Encoder;
 use self::manifests::{Field, Types, items, merge_patch, text};
 use crate::runtime;
 
@@ -25,6 +27,13 @@ const FIELDS_BY_DEFAULT: usize = 40;
 /// The longest wait for a change to reach the cluster, and for what the cluster assigns to come back.
 const PATIENCE: Duration = Duration::from_secs(20);
 const AT_A_TIME: usize = 4;
+const RESTRICTED_BY_DEFAULT: &str = "
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+- name: PodSecurity
+  configuration: {apiVersion: pod-security.admission.config.k8s.io/v1, kind: PodSecurityConfiguration, defaults: {enforce: restricted}}
+";
 
 /// A stored kind, with the least `spec` that a cluster takes.
 struct Kind {
@@ -77,6 +86,7 @@ struct Side {
     client: Client,
     base: &'static str,
     namespace: &'static str,
+    encoder: Encoder,
 }
 
 /// How a manifest is written.
@@ -84,6 +94,8 @@ struct Side {
 enum Verb {
     Apply,
     Replace,
+    /// Creates and replaces as a typed client does.
+    Protobuf,
     MergePatch,
     StrategicPatch,
 }
@@ -97,21 +109,29 @@ impl Side {
         Ok(self.client.get(&format!("{}/{name}", self.collection(kind))).await?.json())
     }
 
+    async fn send(&self, method: Method, path: &str, verb: Verb, manifest: &Value) -> Result<Answer> {
+        let encoded = if verb == Verb::Protobuf { self.encoder.encode(manifest)? } else { None };
+        match encoded {
+            Some(body) => self.client.request(method, path, "application/vnd.kubernetes.protobuf", body.into()).await,
+            None => self.client.request(method, path, "application/json", manifest.to_string().into()).await,
+        }
+    }
+
     /// Writes a manifest. `before` is the last one that was accepted.
     async fn write(&self, kind: &Kind, verb: Verb, before: Option<&Value>, manifest: &Value) -> Result<Answer> {
         let name = text(&manifest["metadata"]["name"]);
         let path = format!("{}/{name}?fieldManager=oracle", self.collection(kind));
         let (form, body) = match (verb, before) {
             (Verb::Apply, _) => ("apply-patch+yaml", manifest.clone()),
-            (_, None) => return self.client.post(&self.collection(kind), manifest).await,
+            (_, None) => return self.send(Method::POST, &self.collection(kind), verb, manifest).await,
             (Verb::MergePatch, Some(before)) => ("merge-patch+json", merge_patch(before, manifest)),
             (Verb::StrategicPatch, Some(before)) => ("strategic-merge-patch+json", merge_patch(before, manifest)),
             // As `kubectl replace`. The agent's writes make conflicts, which a cluster's controllers do, too.
-            (Verb::Replace, Some(_)) => loop {
+            (Verb::Replace | Verb::Protobuf, Some(_)) => loop {
                 let mut manifest = manifest.clone();
                 manifest["metadata"]["resourceVersion"] =
                     self.get(kind, name).await?["metadata"]["resourceVersion"].take();
-                let answer = self.client.put(&path, &manifest).await?;
+                let answer = self.send(Method::PUT, &path, verb, &manifest).await?;
                 if answer.status != 409 {
                     return Ok(answer);
                 }
@@ -173,8 +193,8 @@ impl Oracle {
     }
 
     async fn run(&self, trial: Trial<'_>) -> Result<Outcome> {
-        let verbs = [Verb::Apply, Verb::Replace, Verb::MergePatch, Verb::StrategicPatch];
-        let (kind, verb) = (trial.kind, verbs[usize::try_from(trial.number % 4)?]);
+        let verbs = [Verb::Apply, Verb::Replace, Verb::Protobuf, Verb::MergePatch, Verb::StrategicPatch];
+        let (kind, verb) = (trial.kind, verbs[usize::try_from(trial.number % 5)?]);
         let (mut outcome, mut before) = (Outcome::default(), None);
         for manifest in self.manifests(&trial).await? {
             let expected = self.direct.write(kind, verb, before.as_ref(), &manifest).await?;
@@ -270,22 +290,30 @@ fn draw<'a>(kinds: &'a [Kind], documents: &'a [Value], seed: u64, count: usize) 
 }
 
 #[test]
-#[ignore = "needs kubectl and the programs of docs/tour/programs"]
+#[ignore = "needs kubectl, Go and the programs of docs/tour/programs"]
 fn every_field_reaches_the_cluster_as_it_would_directly() -> Result<()> {
     let count = std::env::var("HANSE_FIELDS").map_or(Ok(FIELDS_BY_DEFAULT), |count| count.parse())?;
     let seed = std::env::var("HANSE_SEED").map_or(Ok(1), |seed| seed.parse())?;
     runtime()?.block_on(async {
-        let mut rig = Rig::start(Federation::up("eu", 1)?, "").await?;
+        let federation = Federation::up("eu", 1)?;
+        let encoder = Encoder::build(federation.path())?;
+        let admission = federation.path().join("admission.yaml");
+        std::fs::write(&admission, RESTRICTED_BY_DEFAULT)?;
+        let mut rig = Rig::start(federation, &format!("--admission-control-config-file {}", admission.display())).await?;
         rig.start_agent().await?;
         rig.give_ownership()?;
         rig.run(
             "hanse api publish --from root:kube --export compute --workloads --daemon-sets && hanse ws create :root:shop &&
              shows 'begin with shop-' hanse api bind -w :root:shop root:compute --accept all && owner create namespace direct",
         )?;
+        let refusal = rig.run("! at shop run plain --image one")?;
+        ensure!(refusal.contains("violates PodSecurity \"restricted"), "the cluster's default is lowered: {refusal}");
+
+        let side = |client, base, namespace| Side { client, base, namespace, encoder: encoder.clone() };
         let oracle = Oracle {
-            workspace: Side { client: rig.federation.client("eu-1")?, base: "/clusters/root:shop", namespace: "default" },
-            copies: Side { client: rig.owner()?, base: "", namespace: "shop-default" },
-            direct: Side { client: rig.owner()?, base: "", namespace: "direct" },
+            workspace: side(rig.federation.client("eu-1")?, "/clusters/root:shop", "default"),
+            copies: side(rig.owner()?, "", "shop-default"),
+            direct: side(rig.owner()?, "", "direct"),
         };
 
         let (kinds, mut documents) = (kinds(), Vec::new());

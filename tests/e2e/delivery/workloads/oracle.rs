@@ -43,6 +43,35 @@ const CHANGES: &[Step] = &[
     ),
 ];
 
+/// The manifest names no replicas, or an autoscaler that is made in the cluster sets them.
+const CONTROLLERS: &[Step] = &[
+    works(
+        "set -e; deployment free | a apply --server-side -f -; a wait --for condition=Delivered deploy/free; there scale deploy free --replicas 3
+         shows 3/3 a get deploy free; deployment free '' 'args: [new]' | a apply --server-side -f -; shows '3 [\"new\"]' there get deploy free -o jsonpath='{.spec.replicas} {..args}'
+         a scale deploy free --replicas 2; shows 2/2 there get deploy free; there scale deploy free --replicas 0; shows 2/2 there get deploy free",
+        &[],
+    ),
+    works(
+        "set -e; there autoscale deploy free --min 4 --max 5; shows 4/4 a get deploy free; there delete hpa free; a delete deploy free",
+        &[],
+    ),
+];
+
+const LIMITS: &[Step] = &[
+    works(
+        "set -e; a create namespace small; s() { a -n small \"$@\"; }; s create quota q --hard pods=1,services.loadbalancers=0,requests.cpu=1
+         s create -f - <<<'!!map {apiVersion: v1, kind: LimitRange, metadata: {name: r}, spec: {limits: [{type: Container, defaultRequest: {cpu: 250m}}]}}'
+         ! s create service loadbalancer first --tcp 80 -v 6 || false; s run one --image one; ! s run two --image one || false
+         shows 'pods: 1/1, requests.cpu: 250m/1' s get quota q; s delete quota q; shows created s run two --image one",
+        &["403 Forbidden", "requested: services.loadbalancers=1", "requested: pods=1"],
+    ),
+    works(
+        "set -e; a label namespace small pod-security.kubernetes.io/enforce=restricted; try() { a -n small run $RANDOM --image one; }
+         shows 'violates PodSecurity \"restricted' try; a label namespace small pod-security.kubernetes.io/enforce-; shows created try; a delete namespace small --wait=false",
+        &[],
+    ),
+];
+
 /// `owned KIND NAME OWNER FIELDS` prints a manifest whose owner is an object of the workspace.
 const OWNERS: &str = r#"
 owned() {
@@ -99,6 +128,27 @@ const EVERYDAY: &[Step] = &[
          shows '<pod/elsewhere>' selected metadata.namespace=lab; selected metadata.namespace!=default; selected metadata.namespace=shop-lab",
         &["<pod/elsewhere>\n<pod/elsewhere>\n<>"],
     ),
+    works(
+        "set -e; a create configmap unnamed; a create configmap read; a label configmap read compute.hanse.dev/deliver=true app=a
+         shows configmap/read there get configmaps -l app=a -o name; a delete configmap read; gone there get configmap read; gone there get configmap unnamed",
+        &[],
+    ),
+    works(
+        "set -e; shows Scheduled a describe pod elsewhere -n lab; a get pod elsewhere -n lab -o json | jq '.metadata.labels.b = \"c\"' | a replace -f -
+         a create --raw /clusters/root:shop/api/v1/namespaces/lab/pods/elsewhere/eviction -f - <<<'{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"elsewhere\", \"namespace\": \"lab\"}}'
+         gone a get pod elsewhere -n lab",
+        &["replaced"],
+    ),
+    // kubectl sends the copy in protobuf, and it names an account of its own namespace.
+    works(
+        r#"set -e; a create serviceaccount app; a run own --image one --overrides '{"spec": {"serviceAccountName": "app"}}'
+           a debug own --copy-to twin --image two; there get pod twin -o jsonpath='{.spec.serviceAccountName} {.spec.containers[*].image}'"#,
+        &["app one two"],
+    ),
+    works(
+        "a get priorityclasses && a get storageclasses,ingressclasses,runtimeclasses && ! a delete priorityclass system-node-critical && hanse api status --kubeconfig alice",
+        &["system-node-critical", "only reads this kind", "was published with Kubernetes v1."],
+    ),
     works("a create rolebinding viewer --clusterrole view --serviceaccount default:app", &["gets the ClusterRole view only in this workspace"]),
     // No controller provisions or resizes a volume here, so the owner binds the claim, and the test ends at its request.
     works(
@@ -143,5 +193,5 @@ fn a_cluster_gets_the_same_objects_through_a_workspace_as_directly() -> Result<(
 
     let shell = shell(&rig, &format!("{FUNCTIONS}{COMPARISON}{OWNERS}"))?;
     shell.run_all(&WITHOUT_COMPUTE[..1])?;
-    [CHANGES, DELETIONS, EVERYDAY].into_iter().try_for_each(|steps| shell.run_all(steps))
+    [CHANGES, CONTROLLERS, LIMITS, DELETIONS, EVERYDAY].into_iter().try_for_each(|steps| shell.run_all(steps))
 }

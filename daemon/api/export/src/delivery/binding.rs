@@ -10,6 +10,7 @@ use hanse_store::key::{Key, NAMESPACES};
 use hanse_store::state::State;
 use serde_json::{Value, json};
 
+use super::away::{self, Reachability};
 use super::{lost, moving};
 use crate::changes::Changes;
 use crate::offer::Offer;
@@ -24,15 +25,9 @@ pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
     let plan = offer.and_then(|offer| Plan::of(&offer.object));
     moving::compute_status(changes.cluster, binding, plan.as_ref());
     if let Some(plan) = plan {
-        if metadata::annotation(binding, CLUSTER).is_none()
-            && let Some(cluster) = plan.default_cluster(changes.state.group().as_str())
-        {
-            set_annotation(binding, CLUSTER, cluster);
-        }
-        let chosen = metadata::annotation(binding, CLUSTER);
-        let is_known = chosen.is_some_and(|name| plan.clusters.contains_key(name));
-        let problem = (!is_known).then(|| ("NoCluster", without_cluster(&plan, chosen)));
+        let problem = choose_cluster(changes, binding, &plan).err().map(|why| ("NoCluster", why));
         changes.set_condition(binding, CLUSTER_CHOSEN, problem.as_ref());
+        away::compute_status(changes, binding, &plan);
     }
     let Some(mut record) = Record::of(binding, changes.cluster.as_str()) else {
         // A restored copy must not show the prefix of its original.
@@ -49,6 +44,28 @@ pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
     set_annotation(binding, RECORD, &json!(record).to_string());
 }
 
+/// Gives a binding that names no cluster the first one for its region that is not away.
+///
+/// # Errors
+/// Why it has no cluster of the plan.
+fn choose_cluster(changes: &mut Changes<'_>, binding: &mut Value, plan: &Plan) -> Result<(), String> {
+    if let Some(chosen) = metadata::annotation(binding, CLUSTER) {
+        return if plan.clusters.contains_key(chosen) { Ok(()) } else { Err(without_cluster(plan, Some(chosen))) };
+    }
+    let mut first_absence = None;
+    for cluster in plan.default_clusters(changes.state.group().as_str()) {
+        let Some(absence) = Reachability::of(changes, metadata::name(binding), plan, cluster).absence(cluster) else {
+            set_annotation(binding, CLUSTER, cluster);
+            return Ok(());
+        };
+        first_absence.get_or_insert(absence);
+    }
+    Err(first_absence.map_or_else(
+        || without_cluster(plan, None),
+        |absence| format!("{absence}: wait, or choose with `hanse api bind --cluster` among {}", plan.cluster_names()),
+    ))
+}
+
 /// Says why a binding has no cluster, and what to do.
 pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
     match chosen {
@@ -56,7 +73,7 @@ pub(super) fn without_cluster(plan: &Plan, chosen: Option<&str>) -> String {
         Some(name) => format!("the export no longer offers the cluster {name:.63}: tell its owner"),
         None if plan.clusters.is_empty() => "the export offers no cluster: tell its owner".to_owned(),
         None => format!(
-            "no cluster serves this region: choose with `hanse api bind --cluster` among {}",
+            "no reachable cluster serves this region: choose with `hanse api bind --cluster` among {}",
             plan.cluster_names()
         ),
     }
@@ -87,6 +104,7 @@ pub(crate) fn hand_over(cluster: &ClusterId, binding: &mut Value, successor: &mu
         let mut own = own.unwrap_or_else(|| Record { consumer: cluster.to_string(), ..Record::default() });
         own.delivered.extend(record.delivered);
         own.deleted.extend(record.deleted);
+        own.labelled.extend(record.labelled);
         own.predecessors.extend(record.predecessors.into_iter().chain([metadata::uid(binding).to_owned()]));
         set_annotation(successor, RECORD, &json!(own).to_string());
     }
@@ -133,9 +151,14 @@ pub(super) fn written_by_user(
     let unknown = plan.filter(|plan| !plan.clusters.contains_key(&chosen));
     let changed = moving::begin(state, cluster, binding, (&before, &chosen), plan)
         .and(unknown.map_or(Ok(()), |plan| Err(format!("the export offers {}", plan.cluster_names()))));
-    let Err(why) = changed else { return Ok(()) };
-    let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), &chosen, why);
-    Err(ApiError::invalid(GROUP, "APIBinding", metadata::name(binding), vec![cause]))
+    changed.map_err(|why| invalid_cluster(binding, why))
+}
+
+/// The refusal of the cluster that a binding names.
+pub(super) fn invalid_cluster(binding: &Value, why: String) -> ApiError {
+    let chosen = metadata::annotation(binding, CLUSTER).unwrap_or_default();
+    let cause = Cause::invalid(format!("metadata.annotations[{CLUSTER}]"), chosen, why);
+    ApiError::invalid(GROUP, "APIBinding", metadata::name(binding), vec![cause])
 }
 
 /// Gives an object the annotation that another has, or lacks.

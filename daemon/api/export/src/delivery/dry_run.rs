@@ -5,18 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use hanse_base::id::ClusterId;
 use hanse_delivery::errand::{Purpose, Verdict};
-use hanse_delivery::order::{Condition, DELIVERED, content, put_condition};
+use hanse_delivery::order::{CLUSTER_AWAY, Condition, DELIVERED, content, put_condition};
 use hanse_schema::kind::Kind;
 use hanse_schema::metadata;
 use hanse_schema::value::text;
 use http_body_util::{BodyExt, Limited};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Delivery;
 use super::defaults::completed;
 use hanse_api_context::Context;
 use hanse_api_context::services::Services;
-use hanse_api_http::status::{ApiError, Cause, qualified};
+use hanse_api_http::status::{ApiError, Cause, Subject, qualified};
 use hanse_api_mount::relay;
 
 /// A slower verdict comes later, as a condition.
@@ -26,7 +27,7 @@ const VERDICT_BYTES_MAX: usize = 4 << 20;
 /// Adds the cluster's warnings, and to a workload its defaults. An order that cannot be judged is stored, with a warning and a condition.
 ///
 /// # Errors
-/// 422 with the cluster's refusal; 429 for a user with too many open requests.
+/// 422 or 403 with the cluster's refusal; 429 for a user with too many open requests.
 pub(super) async fn judge(
     context: &Context<'_>,
     consumer: &ClusterId,
@@ -37,11 +38,11 @@ pub(super) async fn judge(
     let _permit = context.services.concurrency.take(consumer, &context.user.name)?;
     let resource = qualified(&context.kind.group, &context.kind.plural);
     let purpose = Purpose::DryRun { resource };
-    let verdict = match ask(context.services, consumer, delivery, purpose, order.to_string().into()).await {
+    let verdict: Verdict = match ask(context.services, consumer, delivery, purpose, order.to_string().into()).await {
         Ok(verdict) => verdict,
         Err(why) => {
             warnings.push(format!("stored, but not checked or delivered yet: {why}"));
-            let item = Condition::unmet("ClusterAway", &why).item(DELIVERED, order, &context.now_text());
+            let item = Condition::unmet(CLUSTER_AWAY, &why).item(DELIVERED, order, &context.now_text());
             put_condition(&mut order["status"], item);
             return Ok(());
         }
@@ -57,7 +58,7 @@ pub(super) async fn judge(
 }
 
 /// Replaces the fields of an object that its user writes.
-pub(super) fn take_content(object: &mut Value, given: Value) {
+fn take_content(object: &mut Value, given: Value) {
     let before: Vec<String> = content(object).map(|(name, _)| name.clone()).collect();
     let Some(fields) = object.as_object_mut() else { return };
     fields.retain(|name, _| !before.contains(name) || given.get(name).is_some());
@@ -65,9 +66,13 @@ pub(super) fn take_content(object: &mut Value, given: Value) {
 }
 
 /// # Errors
-/// 422 with the cluster's refusal.
-pub(super) fn expect_accepted(verdict: &Verdict, kind: &Kind, name: &str) -> Result<(), ApiError> {
+/// The cluster's refusal.
+fn expect_accepted(verdict: &Verdict, kind: &Kind, name: &str) -> Result<(), ApiError> {
     let Some(refusal) = &verdict.refusal else { return Ok(()) };
+    if verdict.is_forbidden {
+        let why = refusal.split_once(" is forbidden: ").map_or(&**refusal, |(_, why)| why);
+        return Err(ApiError::forbidden(Subject::new(&kind.group, &kind.plural, name), why));
+    }
     // kubectl prints each cause after its field.
     let field =
         |cause: &'_ Value| cause["field"].as_str().filter(|field| !field.is_empty()).unwrap_or("spec").to_owned();
@@ -79,14 +84,14 @@ pub(super) fn expect_accepted(verdict: &Verdict, kind: &Kind, name: &str) -> Res
     Err(ApiError::invalid(&kind.group, &kind.kind, name, causes))
 }
 
-/// The verdict, or why there is none.
-pub(super) async fn ask(
+/// The agent's response, or why there is none.
+pub(super) async fn ask<T: DeserializeOwned>(
     services: &Services,
     consumer: &ClusterId,
     delivery: &Delivery,
     purpose: Purpose,
     body: Bytes,
-) -> Result<Verdict, String> {
+) -> Result<T, String> {
     let ((cluster, mount), errand) = (delivery.destination(consumer)?, delivery.errand(consumer, purpose));
     let away = || format!("cluster {cluster} is out of reach");
     let exchange = async {

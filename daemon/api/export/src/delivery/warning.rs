@@ -1,6 +1,7 @@
 //! Warns a workspace with compute of objects that will act otherwise than they would in a cluster.
 
 use hanse_base::id::ClusterId;
+use hanse_delivery::pod_security::ENFORCE;
 use hanse_delivery::{dns, order};
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
@@ -14,7 +15,7 @@ use hanse_api_kinds::binding::Binding;
 const ASKED_OWNERS: [(&str, &str); 2] = [("v1", "Pod"), ("apps/v1", "ReplicaSet")];
 
 /// The warnings for an object of any kind. `compute` is the binding of the workloads.
-pub(super) fn of_bystander(
+pub(super) fn of_any_kind(
     context: &Context<'_>,
     cluster: &ClusterId,
     compute: &Binding,
@@ -24,6 +25,8 @@ pub(super) fn of_bystander(
     let of_kind = match (&*context.kind.group, &*context.kind.plural) {
         ("", "configmaps") => of_names(context, cluster, compute, object),
         ("rbac.authorization.k8s.io", "rolebindings" | "clusterrolebindings") => of_rights(object),
+        ("", plural @ ("resourcequotas" | "limitranges")) => of_limit(compute, plural),
+        ("", "namespaces") if metadata::label(object, ENFORCE).is_some() => of_limit(compute, "namespaces"),
         _ => None,
     };
     let has_new_owners = metadata::owner_references(object) != metadata::owner_references(old);
@@ -40,6 +43,16 @@ pub(super) fn of_names(
     let (prefix, state) = (binding.prefix.as_ref()?, context.home.read_local());
     let is_own = |namespace: &str| exists(&state, cluster, namespace);
     order::content(object).find_map(|(_, value)| dns::warning(value, prefix, &is_own))
+}
+
+/// A limit goes down only if the agent may read it.
+fn of_limit(compute: &Binding, plural: &str) -> Option<String> {
+    let name = &compute.name;
+    compute.claims.iter().all(|claim| claim.storage != plural).then(|| {
+        format!(
+            "it does not limit what runs in the cluster, because the binding {name} has no accepted claim on {plural}"
+        )
+    })
 }
 
 /// Only a Role goes down, and only for the accounts of its own namespace.

@@ -9,7 +9,7 @@ use hanse_schema::metadata;
 use hanse_store::workspace::WORKSPACES;
 use serde_json::Value;
 
-use super::{Delivery, binding, dry_run, warning};
+use super::{Delivery, binding, dry_run, moving, warning};
 use crate::offer::Offer;
 use hanse_api_authz::identity::global_name;
 use hanse_api_context::Context;
@@ -64,7 +64,7 @@ pub(crate) async fn complete(
         labels.shift_remove(MIRROR);
     }
     if let Some(compute) = bindings.serving("deployments.apps").filter(|own| own.prefix.is_some()) {
-        warnings.extend(warning::of_bystander(context, cluster, compute, object, old));
+        warnings.extend(warning::of_any_kind(context, cluster, compute, object, old));
     }
     let Some((storage, binding)) = context.kind.bound_as().and_then(|own| Some((own, bindings.holding(own)?))) else {
         return Ok(());
@@ -111,7 +111,7 @@ fn keep_marks(order: &mut Value, old: &Value) {
 ///
 /// # Errors
 /// 422 for a cluster that the binding cannot have.
-pub(crate) fn of_binding(
+pub(crate) async fn of_binding(
     context: &Context<'_>,
     cluster: &ClusterId,
     object: &mut Value,
@@ -123,5 +123,12 @@ pub(crate) fn of_binding(
         return Ok(());
     }
     let offer = Offer::named(context.services, &state, &bound_export(object));
-    binding::written_by_user(&state, cluster, object, old, offer.and_then(|offer| Plan::of(&offer.object)).as_ref())
+    let plan = offer.and_then(|offer| Plan::of(&offer.object));
+    binding::written_by_user(&state, cluster, object, old, plan.as_ref())?;
+    drop(state);
+
+    match plan {
+        Some(plan) => moving::expect_no_leftovers(context, cluster, plan, object, old).await,
+        None => Ok(()),
+    }
 }

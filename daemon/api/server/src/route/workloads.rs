@@ -22,7 +22,7 @@ use serde_json::json;
 use crate::route::authenticated_request::AuthenticatedRequest;
 use crate::route::passing::pass;
 use hanse_api_context::services::Services;
-use hanse_api_export::delivery::{Delivery, decoding};
+use hanse_api_export::delivery::Delivery;
 use hanse_api_http::body::{Body, Response};
 use hanse_api_http::request::{RequestKind, ResourcePath, Verb};
 use hanse_api_http::request_body::RequestBody;
@@ -44,6 +44,9 @@ pub(super) fn placeholder(path: &ResourcePath) -> Result<&'static Arc<Kind>, Api
     match path.verb {
         Verb::List | Verb::Watch => Ok(kind),
         Verb::Get | Verb::Delete if path.name.is_some() => Err(ApiError::NotFound(subject)),
+        _ if ["persistentvolumes", "replicationcontrollers"].contains(&&*path.resource) => {
+            Err(ApiError::forbidden(subject, "no export offers this kind: use a PersistentVolumeClaim or a Deployment"))
+        }
         _ => Err(ApiError::forbidden(
             subject,
             format!(
@@ -113,24 +116,30 @@ impl<'a> Workload<'a> {
         delivery.plan.has_workloads().then(|| Self { consumer, kind: Arc::clone(kind), delivery })
     }
 
-    /// The request's body as JSON, if it is an object in protobuf. Only the cluster knows the numbers of its fields.
+    /// The request's body as JSON, if it is an object in protobuf.
     ///
     /// # Errors
-    /// The cluster refuses the object, or is out of reach.
+    /// 400 for a malformed body.
     pub(super) async fn decoded(
         &self,
-        services: &Services,
         authenticated: &mut AuthenticatedRequest<'_>,
     ) -> Result<Option<RequestBody>, ApiError> {
         let RequestKind::Resource(path) = &authenticated.request.kind else { return Ok(None) };
         let content_type = authenticated.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
-        let is_object = matches!(path.verb, Verb::Create | Verb::Update) && path.subresource.is_none();
-        if !is_object || !content_type.starts_with(protobuf::MEDIA_TYPE.as_bytes()) {
+        if !matches!(path.verb, Verb::Create | Verb::Update)
+            || !content_type.starts_with(protobuf::MEDIA_TYPE.as_bytes())
+        {
             return Ok(None);
         }
-        let _permit = services.concurrency.take(self.consumer, &authenticated.user.name)?;
+        let api_version = self.kind.api_version();
+        let sent = match path.subresource.as_deref() {
+            None | Some("status" | "ephemeralcontainers") => (&*api_version, &*self.kind.kind),
+            Some("eviction") => ("policy/v1", "Eviction"),
+            Some(_) => return Ok(None),
+        };
+
         let body = authenticated.body.read().await?;
-        let object = decoding::decode(services, (self.consumer, &self.delivery), &self.kind, path, &body).await?;
+        let Some(object) = protobuf::decode_workload(sent, &body)? else { return Ok(None) };
         Arc::make_mut(&mut authenticated.headers).insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         Ok(Some(RequestBody::Whole(object.to_string().into())))
     }
@@ -163,7 +172,8 @@ impl<'a> Workload<'a> {
             let is_deleted = |own: &Response| own.status().is_success() || own.status() == StatusCode::NOT_FOUND;
             return Ok(Some(passed().await?).filter(|own| grows || !is_deleted(own)));
         }
-        if path.subresource.is_none() && [Method::POST, Method::PATCH].contains(&authenticated.method) {
+        let may_create = path.subresource.is_none() && [Method::POST, Method::PATCH].contains(&authenticated.method);
+        if may_create && self.kind.namespaced {
             let (state, key) =
                 (home.read_linearizable().await?, Key::new(NAMESPACES, self.consumer, "", namespace).ok());
             if key.is_none_or(|key| state.get(&key).is_none_or(|own| own.deleting())) {
