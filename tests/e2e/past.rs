@@ -296,7 +296,8 @@ async fn a_forgotten_workspace_takes_no_name_back_while_its_last_home_is_away() 
     lose(&mut federation, &shell, "us-1", &restore).await?;
 
     shell.run(&works(
-        "set -e; for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; [ $(at $daemon root get ws -o name | wc -l) = 3 ]; done",
+        "set -e; has_three() { [ $(at $1 root get ws -o name | wc -l) = 3 ]; }
+         for daemon in us-1 eu-1; do at $daemon root:shop get configmap living; await has_three $daemon; done",
         &["living"],
     ))?;
     // The children are back as orphans of a parent that no region knows.

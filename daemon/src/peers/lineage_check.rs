@@ -152,14 +152,15 @@ pub(super) fn newer_rows(
     let (mut findings, mut operations) = (Vec::new(), Vec::new());
     let can_yield = state.format() >= WITH_YIELDING;
     for yielding in state.yieldings(copy, newer) {
-        findings.extend(match (&yielding, can_yield) {
+        let finding = match (&yielding, can_yield) {
             (Yielding::ClaimLast(id) | Yielding::Remain(id), _) => {
-                let mut text = "the workspace was deleted, and is back with its objects and grants".to_owned();
-                // Without its tombstone, nobody knows where it has been.
                 if copy.get(id).is_none() {
-                    text.push_str("; if it had another home in between, repeat the revocations of that time");
+                    let text =
+                        "its row had expired: if it had another home in between, repeat the revocations of that time";
+                    findings.push(Finding::undecided(Some(id.clone()), witness, text.to_owned()));
                 }
-                Some(Finding::undecided(Some(id.clone()), witness, text))
+                let text = "the workspace was deleted, and is back with its objects and grants";
+                Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
             (Yielding::Withdraw(id, owner), _) => {
                 let text = format!(
@@ -178,7 +179,8 @@ pub(super) fn newer_rows(
                 let text = "the workspace was renamed or moved, and is back: the region's upgrade is not finalized";
                 Some(Finding::undecided(Some(id.clone()), witness, text.to_owned()))
             }
-        });
+        };
+        findings.extend(finding);
         operations.extend(can_yield.then_some(Operation::Yield(yielding)));
     }
 

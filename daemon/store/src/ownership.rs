@@ -20,7 +20,7 @@ use hanse_tree::tree::Changed;
 
 use crate::format;
 use crate::state::{ROOT, State};
-use crate::yielding::last_lamport;
+use crate::yielding::{has_last_claim, last_lamport};
 
 impl State {
     /// The rows that claim another group's id, by their group and that id. Leaves out both sides of a move or adoption.
@@ -117,9 +117,9 @@ impl State {
 
         let is_next = |row: &Row| {
             if removed.deleted {
-                is_at_home(row) && last_lamport(row) > last_lamport(&removed)
+                stands_alone(row) && last_lamport(row) > last_lamport(&removed)
             } else {
-                is_at_home(row) || (row.epoch > removed.epoch && row.custody.is_some())
+                stands_alone(row) || (row.epoch > removed.epoch && row.custody.is_some())
             }
         };
         if let Some((owner, row)) = self.latest_ignored_row(id, |_, row| is_next(row)) {
@@ -138,7 +138,7 @@ impl State {
         let owner = self.believed(id).map(|(owner, _)| owner);
         if is_rowless || owner.map_or(id.as_str() == ROOT, |owner| owner != group) {
             self.ignored.insert((group.clone(), id.clone()));
-        } else if owner.is_none() && is_at_home(row) && self.format >= format::WITH_TOMBSTONE_EXPIRY {
+        } else if owner.is_none() && stands_alone(row) && self.format >= format::WITH_TOMBSTONE_EXPIRY {
             // The row before it was ignored in favour of one that is forgotten now.
             self.ignored.remove(&(group.clone(), id.clone()));
         }
@@ -172,7 +172,7 @@ impl State {
     }
 }
 
-/// Whether a row places its workspace in the tree, and names no heir.
-fn is_at_home(row: &Row) -> bool {
-    row.heir().is_none() && !row.placements.is_empty()
+/// Whether a row may count without a row before or after it. That of a former home does so only if a restore has brought it back.
+fn stands_alone(row: &Row) -> bool {
+    !row.placements.is_empty() && (row.heir().is_none() || has_last_claim(row))
 }

@@ -56,6 +56,7 @@ pub type Owners = BTreeMap<ClusterId, Owner>;
 pub struct Owner {
     group: GroupId,
     epoch: Epoch,
+    heir: Option<GroupId>,
     /// The Lamport timestamp of its last placement.
     placed: Option<u64>,
 }
@@ -98,10 +99,12 @@ impl State {
     pub fn owners(&self, ids: impl Iterator<Item = ClusterId>) -> Owners {
         let owner = |id: &ClusterId| {
             let (group, epoch) = self.believed(id)?;
+            let row = self.tree.get(id).map(|node| &*node.row);
             Some(Owner {
                 group: group.clone(),
                 epoch,
-                placed: self.tree.get(id).and_then(|node| last_lamport(&node.row)),
+                heir: row.and_then(Row::heir).cloned(),
+                placed: row.and_then(last_lamport),
             })
         };
         ids.filter_map(|id| Some((id.clone(), owner(&id)?))).collect()
@@ -115,13 +118,17 @@ impl State {
             let Some(owner) = owners.get(&row.id).filter(|owner| owner.group != self.group) else {
                 return self.returning(&row);
             };
-            // The source of a move has no placement that its target lacks. Without a later one, the workspace is just arriving.
-            let inherited =
-                row.placements.iter().map(|placement| placement.lamport).filter(|at| *at < self.first_lamport());
+            let lamports = row.placements.iter().map(|placement| placement.lamport);
+            let inherited = lamports.filter(|lamport| *lamport < self.first_lamport()).max();
             if owner.epoch > row.epoch {
                 Some(Yielding::Depart(row.id, owner.group.clone()))
+            } else if owner.placed <= inherited {
+                // The workspace is just arriving here. The source of a move has no placement that its target lacks.
+                None
+            } else if owner.heir.as_ref() == Some(&self.group) {
+                self.returning(&row)
             } else {
-                (owner.placed > inherited.max()).then(|| Yielding::Withdraw(row.id.clone(), owner.group.clone()))
+                Some(Yielding::Withdraw(row.id, owner.group.clone()))
             }
         });
         departed.map(|row| Yielding::Forget(row.id)).chain(absent).collect()
@@ -154,6 +161,11 @@ impl State {
             _ => false,
         };
         self.parcel_row(id).filter(|_| is_unopened)
+    }
+
+    /// Whether this lineage has found that a workspace is back after its deletion, and has let it claim its name last.
+    pub(crate) fn has_returned(&self, row: &Row) -> bool {
+        self.format >= format::WITH_YIELDING && self.restored.is_some() && has_last_claim(row) && !self.is_old(row)
     }
 
     /// Whether the workspace was here before this lineage, also if that has renamed it since.
@@ -294,7 +306,7 @@ impl Steps<'_> {
 }
 
 /// Whether a row's last placement is a [last claim](Steps::last_claim). That repeats the place before it.
-fn has_last_claim(row: &Row) -> bool {
+pub(crate) fn has_last_claim(row: &Row) -> bool {
     matches!(row.placements.as_slice(), [.., before, claim] if (&before.parent, &before.name) == (&claim.parent, &claim.name))
 }
 

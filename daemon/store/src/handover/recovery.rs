@@ -40,6 +40,10 @@ impl Steps<'_> {
     /// The logical cluster is at home here, at `epoch`.
     fn keep_at_home(&mut self, row: &Row, epoch: Epoch) -> Result<(), Refusal> {
         let (id, here) = (&row.id, self.row_at_home(&row.id)?);
+        // Another copy has shown that the workspace was deleted after this move.
+        if row.epoch == epoch && !row.deleted && self.state.has_returned(&here) {
+            return Ok(());
+        }
         let version = here.version.max(row.version).saturating_add(1);
         let merged = Row { epoch: row.epoch, version, custody: row.custody.clone(), ..here };
         match row.heir().filter(|heir| row.epoch >= epoch && **heir != self.state.group) {

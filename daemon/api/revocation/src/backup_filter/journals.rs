@@ -73,6 +73,10 @@ impl Journals {
     /// Examines an object of the backup.
     pub(super) fn note(&mut self, key: &Key, bytes: &[u8]) {
         self.implied.remove(key);
+        self.examine(key, bytes);
+    }
+
+    fn examine(&mut self, key: &Key, bytes: &[u8]) {
         if let Some((_, finding)) = self.narrowed(key, bytes).filter(|(_, finding)| !finding.descriptions.is_empty()) {
             self.findings.insert(key.clone(), finding);
             self.withdrawn.add(key, &parsed(bytes).unwrap_or_default());
@@ -81,8 +85,8 @@ impl Journals {
 
     /// Limits it to the workspaces that keep their ids. A copy has new uids and tokens, and shows all that the backup has.
     pub(super) fn keep(&mut self, kept: &BTreeSet<ClusterId>) {
-        let mut implied = std::mem::take(&mut self.implied);
-        implied.iter().for_each(|(key, bytes)| self.note(key, bytes));
+        let mut implied = self.implied.clone();
+        implied.iter().for_each(|(key, bytes)| self.examine(key, bytes));
         self.findings.retain(|key, _| kept.contains(key.cluster_str()));
         implied.retain(|key, bytes| {
             let is_narrowed = |(object, _): (Value, Finding)| parsed(bytes).is_ok_and(|before| before != object);
@@ -131,8 +135,10 @@ impl Journals {
     fn narrowed(&self, key: &Key, bytes: &[u8]) -> Option<(Value, Finding)> {
         let (entries, mut object) = (self.entries.get(key)?, parsed(bytes).ok()?);
         let (revision, written_ms) = (metadata::text(&object, "resourceVersion").parse().ok(), written_ms(&object));
+        // Nothing tells since when a backup lacks an object: a parcel is older than its file.
+        let is_implied = self.implied.contains_key(key);
         let is_later = |(entry, is_of_origin): &&(Entry, bool)| {
-            if *is_of_origin { Some(entry.revision.0) > revision } else { entry.at_ms >= written_ms }
+            is_implied || if *is_of_origin { Some(entry.revision.0) > revision } else { entry.at_ms >= written_ms }
         };
 
         let mut finding = Finding::default();

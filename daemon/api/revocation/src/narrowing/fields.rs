@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::credentials::{CONFIGURATIONS, token_digest};
 use super::{SECRETS, default_of};
+use hanse_api_authz::defaults;
 use hanse_api_authz::policy::{ROLE_BINDINGS, ROLES};
 use hanse_api_kinds::logical_cluster::{LOGICAL_CLUSTERS, wants_inactive};
 use hanse_api_kinds::stored_object::parsed;
@@ -27,13 +28,14 @@ pub(crate) fn access_fields(key: &Key, object: &Object) -> Option<Value> {
     Some(match key.resource() {
         CLUSTER_ROLE_BINDINGS | ROLE_BINDINGS => json!({"roleRef": object["roleRef"], "subjects": object["subjects"]}),
         ROLES | CLUSTER_ROLES => {
-            let rules = match default_of(key) {
-                // Until the controller has aggregated them, a stored default role has the default's rules.
-                Some(default) if object["aggregationRule"].is_object() && object["rules"].is_null() => {
-                    default["rules"].clone()
-                }
-                _ => object["rules"].clone(),
-            };
+            // Until the controller has aggregated them, a stored default role has the default's rules.
+            let rule = &object["aggregationRule"];
+            let awaits_rules = rule.is_object()
+                && object["rules"].is_null()
+                && *rule == defaults::object(key.name(), [])["aggregationRule"];
+            let rules = default_of(key)
+                .filter(|_| awaits_rules)
+                .map_or_else(|| object["rules"].clone(), |mut default| default["rules"].take());
             let metadata = json!({"uid": identity["uid"], "labels": object["metadata"]["labels"]});
             json!({"metadata": metadata, "rules": rules, "aggregationRule": object["aggregationRule"]})
         }

@@ -1,7 +1,6 @@
 //! A backup from any stage of a move is restored after the workspace was deleted, and some or all homes have forgotten it.
 
 use hanse_store::handover::Step;
-use hanse_store::machine::Machine;
 use hanse_store::transit::Phase;
 use hanse_store::txn::{Operation, Txn};
 use hanse_store::yielding::{Owners, Yielding};
@@ -42,13 +41,20 @@ impl Regions {
         self.compare(at, witness);
     }
 
-    fn compare(&mut self, at: usize, witness: usize) {
-        let commit = |machine: &mut Machine, operation| done(machine, Txn { time_ms: NOW_MS, ..txn(vec![operation]) });
+    fn commit(&mut self, at: usize, operation: Operation) {
+        done(&mut self.all[at], Txn { time_ms: NOW_MS, ..txn(vec![operation]) });
+    }
+
+    fn learn(&mut self, at: usize, witness: usize) {
         for part in parts(&self.all[witness], &self.all[at]) {
-            commit(&mut self.all[at], Operation::Learn(part));
+            self.commit(at, Operation::Learn(part));
         }
+    }
+
+    fn compare(&mut self, at: usize, witness: usize) {
+        self.learn(at, witness);
         for yielding in self.yieldings(at, witness) {
-            commit(&mut self.all[at], Operation::Yield(yielding));
+            self.commit(at, Operation::Yield(yielding));
         }
         // A departure can be repeated. A claim must not: each one would be a finding.
         assert!(
@@ -174,5 +180,33 @@ fn a_workspace_that_is_renamed_before_the_comparison_is_still_known_as_deleted()
         assert_eq!(regions.yieldings(US, EU) == [Yielding::Remain(id("shop"))], is_forgotten);
         regions.compare(US, EU);
         assert_eq!(regions.agreed_deletion(), Some(!is_forgotten));
+    }
+}
+
+#[test]
+fn two_restored_homes_of_a_forgotten_workspace_agree_in_any_order_of_their_comparisons() {
+    let orders = [
+        [(US, EU), (AP, EU), (US, AP), (AP, US)],
+        [(US, EU), (US, AP), (AP, US), (AP, EU)],
+        [(US, EU), (AP, US), (US, AP), (AP, EU)],
+        [(AP, EU), (US, EU), (US, AP), (AP, US)],
+        [(AP, EU), (US, AP), (US, EU), (AP, US)],
+    ];
+    for order in orders {
+        let (mut regions, before_move) = Regions::with_backup(US, 0, true);
+        regions.exchange();
+        let after_move = snapshot(&regions.all[AP]);
+        regions.replace(true);
+        regions.all[US] = revived("us", &before_move, NOW_MS);
+        regions.all[AP] = revived("ap", &after_move, NOW_MS);
+
+        for (at, witness) in order {
+            // A restored witness has an older copy.
+            regions.learn(at, witness);
+            if witness == EU {
+                regions.compare(at, witness);
+            }
+        }
+        assert_eq!((regions.agreed_deletion(), regions.serving().len()), (Some(false), 1), "{order:?}");
     }
 }

@@ -1,5 +1,8 @@
 //! Aggregated ClusterRoles give no access back after a restore.
 
+use hanse_api_revocation::backup_filter::{BackupFilter, Taken};
+use hanse_base::id::Revision;
+use hanse_store::home::Home;
 use hanse_store::published::CLUSTER_ROLES;
 use serde_json::{Value, json};
 
@@ -183,4 +186,29 @@ async fn a_lost_label_and_a_stricter_rule_hold_although_the_workspace_is_deleted
     spread(&all).await;
     let ([part], _) = restored(&all[0], &saved, (CLUSTER_ROLES, ""), ["part"]);
     assert_eq!(part.unwrap()["metadata"]["labels"], json!({"a": "x"}));
+}
+
+#[tokio::test]
+async fn a_default_role_that_got_another_aggregation_rule_stays_without_its_rules() {
+    let all = world().await;
+    let us = &all[1];
+    us.grant(GLOBEX, "bob", ACCESS).await;
+    us.grant(GLOBEX, "bob", "edit").await;
+    let saved = backup(us);
+
+    let other = json!({"aggregationRule": {"clusterRoleSelectors": [{"matchLabels": {"x": "y"}}]}, "rules": []});
+    us.merge(&format!("{GLOBEX}{RBAC}/clusterroles/edit"), &other).await.expect(200);
+    spread(&all).await;
+
+    // The file of a parcel is newer than its objects.
+    let taken = Taken { group: "ap", revision: Revision(u64::MAX), time_ms: 4_000_000_000_000 };
+    let mut filter = BackupFilter::new(&us.home.read_local(), &[], taken);
+    filter.keep(&[saved.resolve("root:globex").unwrap()].into());
+    let (key, default) = filter.implied().next().unwrap();
+    let stored: Value = serde_json::from_slice(&filter.apply(key, default).unwrap()).unwrap();
+    assert_eq!((key.name(), &stored["rules"]), ("edit", &json!([])));
+
+    restore(us, &saved);
+    compare_with_all(&all, 1).await;
+    assert_eq!(status(us, "bob", SECRETS).await, 403);
 }
