@@ -13,7 +13,7 @@
 //! Reading order: pure functions in `object`, `references`, `fields`, `status` and `tenant_kubeconfig`; `api`, `table`,
 //! `summary`, `regions`, `queue`, `lease`; `syncer` with `watches`; `pass` with `prefix`, `namespace`, `binding`, `copy`,
 //! `order`, `inputs`, `survey`, `events` and `mount`; `errand`. Only for workloads: `workload`, `assigned`, `trial`,
-//! `accounts`, `ask` with `namespace_terms` and `owners`, `labelled`, `limits`, and `moving` with `leftovers`.
+//! `accounts`, `ask` with `namespace_terms` and `owners`, `kept_inputs`, `limits`, and `moving` with `leftovers`.
 
 mod accounts;
 mod api;
@@ -25,7 +25,7 @@ pub(crate) mod errand;
 mod events;
 mod fields;
 mod inputs;
-mod labelled;
+mod kept_inputs;
 mod lease;
 mod leftovers;
 mod limits;

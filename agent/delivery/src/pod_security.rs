@@ -5,7 +5,7 @@ pub const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 /// The label with the level below which a workload gets a warning. Only its pods are refused.
 pub const WARN: &str = "pod-security.kubernetes.io/warn";
 /// The levels, the loosest first.
-const LEVELS: [&str; 3] = ["privileged", "baseline", "restricted"];
+pub const LEVELS: [&str; 3] = ["privileged", "baseline", "restricted"];
 
 /// Whether a level is stricter than another. A text that is no level is the loosest.
 #[must_use]

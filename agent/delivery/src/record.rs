@@ -42,9 +42,9 @@ pub struct Record {
     /// The uids of the deleted bindings whose objects and namespaces this one has taken over.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub predecessors: BTreeSet<String>,
-    /// Hashes of the names of the inputs that have gone down for their label. One that stands here and is absent was deleted.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub labelled: BTreeSet<String>,
+    /// For each namespace, hashes of the names of its workloads' inputs. One that stands here and is absent was deleted.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub inputs: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Record {

@@ -27,6 +27,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(4);
 const PAGE_ITEMS: usize = 200;
 const RESPONSE_BYTES_MAX: usize = PAGE_ITEMS * (3 << 20);
 pub(super) const JSON: &str = "application/json";
+pub(super) const MERGE_PATCH: &str = "application/merge-patch+json";
 pub(super) const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 /// Why a request has failed.
@@ -144,7 +145,7 @@ impl Api {
     }
 
     pub(super) async fn merge(&self, path: &str, patch: &Value) -> Result<Value, Failure> {
-        Ok(self.object(Method::PATCH, path, "application/merge-patch+json", patch).await?.0)
+        Ok(self.object(Method::PATCH, path, MERGE_PATCH, patch).await?.0)
     }
 
     /// A forced server-side apply. `options` begins with the name of the manager. Also returns the server's warnings.

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use hanse_delivery::order::carried;
+use http::Method;
 use serde_json::{Value, json};
 
-use super::fields::{self, MANAGER};
+use super::api::{Api, JSON, MERGE_PATCH};
+use super::fields::{self, MANAGER, UPDATER};
 use super::inputs::is_input;
 use super::object::{expect, field, label, owners};
 use super::pass::Stop;
@@ -40,9 +42,33 @@ impl Draft<'_> {
         self.resource.path(self.target, field(self.order, "name"))
     }
 
-    /// The options of the apply.
-    pub(super) fn options(is_dry_run: bool) -> String {
-        format!("{MANAGER}{}", if is_dry_run { "&dryRun=All" } else { "" })
+    /// Writes the copy. Returns it with the cluster's warnings.
+    ///
+    /// An apply refuses a list that has one key twice, which other writes take. Such a copy is updated from then on.
+    pub(super) async fn write(
+        &self,
+        cluster: &Api,
+        desired: &Value,
+        is_dry_run: bool,
+    ) -> Result<(Value, Vec<String>), Stop> {
+        let dry_run = if is_dry_run { "&dryRun=All" } else { "" };
+        if self.copy.is_none_or(|copy| fields::updated(copy).is_null()) {
+            match cluster.apply(&self.path(), &format!("{MANAGER}{dry_run}"), desired).await {
+                Err(failure) if failure.to_string().contains("duplicate entries for key") => {}
+                applied => return applied.map_err(Stop::of_cluster),
+            }
+        }
+
+        let (method, path, form, body) = match self.copy {
+            Some(copy) => (Method::PATCH, self.path(), MERGE_PATCH, fields::as_merge_patch(desired, copy)),
+            None => {
+                let mut new = desired.clone();
+                new["metadata"]["resourceVersion"] = Value::Null;
+                (Method::POST, self.resource.collection(self.target), JSON, new)
+            }
+        };
+        let path = format!("{path}?fieldManager={UPDATER}{dry_run}");
+        cluster.write(method, &path, form, body.to_string().into()).await.map_err(Stop::of_cluster)
     }
 
     /// The stamp of the present copy.

@@ -170,8 +170,7 @@ impl<'a> Assignment<'a> {
                 tried => return tried,
             }
         }
-        let (_, warnings) =
-            syncer.cluster.apply(&draft.path(), &Draft::options(true), &desired).await.map_err(Stop::of_cluster)?;
+        let (_, warnings) = draft.write(&syncer.cluster, &desired, true).await?;
         Ok(Verdict { warnings, ..Verdict::default() })
     }
 

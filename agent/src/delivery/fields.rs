@@ -8,20 +8,53 @@ use crate::kubeconfig::items;
 
 /// The agent's field manager in copies. All exports share it, so that a successor takes a copy over.
 pub(super) const MANAGER: &str = "hanse";
+/// Its field manager in a copy that no apply can carry.
+pub(super) const UPDATER: &str = "hanse-update";
 /// The field manager of the controller of HorizontalPodAutoscalers.
 const AUTOSCALER: &str = "kube-controller-manager";
+
+fn is_agents(entry: &Value) -> bool {
+    entry["manager"] == MANAGER || entry["manager"] == UPDATER
+}
+
+fn managers(object: &Value) -> &[Value] {
+    items(&object["metadata"]["managedFields"])
+}
 
 /// The `fieldsV1` of the agent's last apply; null if there was none.
 pub(super) fn owned(copy: &Value) -> &Value {
     let is_own = |entry: &&Value| entry["manager"] == MANAGER && entry["operation"] == "Apply";
-    items(&copy["metadata"]["managedFields"]).iter().find(is_own).map_or(&Value::Null, |entry| &entry["fieldsV1"])
+    managers(copy).iter().find(is_own).map_or(&Value::Null, |entry| &entry["fieldsV1"])
+}
+
+/// The `fieldsV1` of the agent's updates; null if there were none.
+pub(super) fn updated(copy: &Value) -> &Value {
+    managers(copy).iter().find(|entry| entry["manager"] == UPDATER).map_or(&Value::Null, |entry| &entry["fieldsV1"])
+}
+
+/// A merge patch that has the effect of an apply: `desired`, and a null for each other field of the copy that the agent owns.
+pub(super) fn as_merge_patch(desired: &Value, copy: &Value) -> Value {
+    fn add_nulls(patch: &mut Value, present: &Value, path: &[String], is_owned: &impl Fn(&[String]) -> bool) {
+        let Some(patch) = patch.as_object_mut() else { return };
+        for (name, value) in present.as_object().into_iter().flatten() {
+            let path = [path, std::slice::from_ref(name)].concat();
+            match patch.get_mut(name) {
+                Some(below) => add_nulls(below, value, &path, is_owned),
+                None if is_owned(&path) => drop(patch.insert(name.clone(), Value::Null)),
+                None => {}
+            }
+        }
+    }
+    let mut patch = desired.clone();
+    add_nulls(&mut patch, copy, &[], &|path| covers(owned(copy), path) || covers(updated(copy), path));
+    patch
 }
 
 /// Whether another manager has written a part of the copy that could be the user's.
 pub(super) fn has_rival(copy: &Value) -> bool {
     let is_content = |field: &String| !["f:metadata", "f:status"].contains(&field.as_str());
     let writes_content = |entry: &Value| entry["fieldsV1"].as_object().is_some_and(|own| own.keys().any(is_content));
-    items(&copy["metadata"]["managedFields"]).iter().any(|entry| entry["manager"] != MANAGER && writes_content(entry))
+    managers(copy).iter().any(|entry| !is_agents(entry) && writes_content(entry))
 }
 
 /// The fields that a user has named in an apply, on the server's side or on the client's, each as a `fieldsV1`. Any other
@@ -30,7 +63,7 @@ fn explicit(order: &Value) -> Vec<Value> {
     fn as_fields(value: &Value) -> Value {
         value.as_object().into_iter().flatten().map(|(name, below)| (format!("f:{name}"), as_fields(below))).collect()
     }
-    let applied = items(&order["metadata"]["managedFields"]).iter().filter(|entry| entry["operation"] == "Apply");
+    let applied = managers(order).iter().filter(|entry| entry["operation"] == "Apply");
     let last = annotation(order, "kubectl.kubernetes.io/last-applied-configuration")
         .and_then(|own| serde_json::from_str(own).ok());
     applied.map(|entry| entry["fieldsV1"].clone()).chain(last.as_ref().map(as_fields)).collect()
@@ -82,10 +115,10 @@ pub(super) fn lost(desired: &Value, owned: &Value) -> Vec<Vec<String>> {
 /// the order owns, such as defaults. With `is_current`, the order has not changed since its delivery, and the number that
 /// Kubernetes' autoscaler has set counts, too. Lists are left out.
 pub(super) fn ceded(order: &Value, copy: &Value, is_current: bool) -> Vec<Vec<String>> {
-    let [users, in_cluster] = [order, copy].map(|object| items(&object["metadata"]["managedFields"]));
+    let [users, in_cluster] = [order, copy].map(managers);
     let is_ceded = |path: &Vec<String>| {
         let mut managers = in_cluster.iter().filter(|entry| covers(&entry["fieldsV1"], path)).peekable();
-        let is_rivals = managers.peek().is_some() && managers.clone().all(|entry| entry["manager"] != MANAGER);
+        let is_rivals = managers.peek().is_some() && managers.clone().all(|entry| !is_agents(entry));
         let is_scaled = managers.any(|entry| entry["manager"] == AUTOSCALER && entry["subresource"] == "scale");
         // An order without managers does not tell its defaults from the rest.
         let is_users = users.is_empty() || users.iter().any(|entry| covers(&entry["fieldsV1"], path));

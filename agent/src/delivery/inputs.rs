@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hanse_delivery::annotation;
-use hanse_delivery::order::{DELIVER, INPUTS, MIRROR, carried};
+use hanse_delivery::order::{INPUTS, MIRROR, carried};
 use serde_json::{Value, json};
 
 use super::api::{Failure, JSON};
@@ -13,7 +13,7 @@ use super::copy::Draft;
 use super::object::{expect, field, label, labels_below, metadata_patch};
 use super::pass::{Pass, Stop, Visit};
 use super::references::{CONFIG_MAPS, NAMED_MAX, Reference, SECRETS, named};
-use super::summary::{ORIGIN, OrderSummary, Stamp, is_labelled};
+use super::summary::{ORIGIN, OrderSummary, Stamp};
 use super::survey::Inventory;
 use super::table::Key;
 
@@ -148,9 +148,6 @@ impl Visit<'_> {
         }
         let mut labels = carried(own, "labels");
         labels[mark] = "true".into();
-        if is_labelled(own) && syncer.consent.has_workloads() {
-            labels[DELIVER] = "true".into();
-        }
         let fields = ["apiVersion", "kind", "type", "data", "binaryData"].into_iter();
         let mut desired: Value = fields.filter_map(|field| Some((field, own.get(field)?.clone()))).collect();
         desired["metadata"] = json!({"name": name, "labels": labels, "annotations": {ORIGIN: version}});

@@ -208,6 +208,22 @@ impl Visit<'_> {
         syncer.consent.carries_limits.then_some(level)
     }
 
+    /// Gives a namespace in the cluster its new level of Pod Security. It may have no order that would do so.
+    pub(super) async fn follow_level(&self) -> Result<(), Stop> {
+        let Pass { syncer, consumer, workspace, .. } = self.pass;
+        let Some(((_, namespace), level)) = syncer.own_namespace(consumer, self.namespace).zip(self.level()) else {
+            return Ok(());
+        };
+        // A namespace that its user has deleted must not be made again.
+        if namespace.level != level
+            && self.pass.may_use("namespaces")
+            && workspace.get(&format!("{NAMESPACES}/{}", self.namespace)).await?.is_some_and(|it| !is_deleting(&it))
+        {
+            self.settle_patiently().await?;
+        }
+        Ok(())
+    }
+
     /// Binds the export's role again, in case its absence is why requests fail.
     pub(super) async fn restore_rights(&self) {
         let Pass { syncer, consumer, cluster, .. } = self.pass;

@@ -75,6 +75,11 @@ impl Visit<'_> {
         unclaimed.retain(|plural| !self.pass.may_use(plural));
         unclaimed.dedup();
         let place = format!("in namespace {target} of cluster {}", syncer.consent.cluster);
+        if order.facts.has_unnamed_pull_secret {
+            return format!(
+                "{place}, but an image pull Secret has no name. Hanse 0.3.0 has lost such names: replace the object with its manifest"
+            );
+        }
         match unclaimed.join(",") {
             none if none.is_empty() => place,
             plurals => {
@@ -174,10 +179,9 @@ impl Visit<'_> {
                 self.carry_account_once(&target, account).await?;
             }
             let (named, recorded) = self.carry_inputs(&draft).await?;
-            let applied = cluster.apply(&draft.path(), &Draft::options(false), &draft.desired(named)?).await;
-            let copy = applied.map(|(copy, _)| copy);
+            let written = draft.write(cluster, &draft.desired(named)?, false).await;
             pair.order = recorded.unwrap_or_else(|| pair.order.take());
-            pair.copy = Some(copy.map_err(Stop::of_cluster)?);
+            pair.copy = Some(written?.0);
         }
         if let Some(copy) = pair.copy.as_ref().filter(|_| syncer.consent.has_workloads()) {
             let order = written_back(&pair.order, copy, syncer.is_autoscaled(&pair.order, copy));

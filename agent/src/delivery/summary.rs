@@ -31,10 +31,6 @@ pub(super) fn is_mirror(object: &Value) -> bool {
     label(object, MIRROR).is_some()
 }
 
-pub(super) fn is_labelled(object: &Value) -> bool {
-    label(object, DELIVER) == Some("true")
-}
-
 /// An operator's kind may have the name or the fields of a workload, and means something else.
 fn facts(object: &Value, resource: &Resource) -> Facts {
     if resource.group.contains('.') { Facts::of(&Value::Null, "") } else { Facts::of(object, &resource.kind) }
@@ -133,7 +129,7 @@ impl CopySummary {
             stamp: Stamp::of(object, resource)?,
             is_deleting: is_deleting(object),
             status: status::fingerprint(object),
-            owned: digest(fields::owned(object)),
+            owned: digest(&json!([fields::owned(object), fields::updated(object)])),
             has_rival: fields::has_rival(object),
             has_address: order::has_address(object),
             facts: facts(object, resource),
@@ -161,7 +157,7 @@ impl RelatedSummary {
             version: field(object, "resourceVersion").to_owned(),
             origin: label(object, MIRROR).map(|_| annotation(object, ORIGIN).unwrap_or_default().to_owned()),
             owner: owners(object).next().map(str::to_owned),
-            is_labelled: is_labelled(object),
+            is_labelled: label(object, DELIVER) == Some("true"),
         }
     }
 }

@@ -17,7 +17,7 @@ use super::object::{field, is_deleting, label, labels_below, metadata_patch, own
 use super::pass::{Pass, Stop, Visit};
 use super::queue::Task;
 use super::references::{CONFIG_MAPS, Reference};
-use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp, is_labelled};
+use super::summary::{CopySummary, ORIGIN, OrderSummary, RelatedSummary, Stamp};
 use super::table::Key;
 use super::{lock, mount};
 use crate::consent::Resource;
@@ -121,8 +121,9 @@ impl Visit<'_> {
             retry_only_failures(Box::pin(self.carry_for_pending_pods(&inventory)).await)?;
         }
         if syncer.consent.has_workloads() {
+            retry_only_failures(Box::pin(self.follow_level()).await)?;
             retry_only_failures(Box::pin(self.carry_limits(&inventory.target)).await)?;
-            retry_only_failures(Box::pin(self.carry_labelled(&inventory)).await)?;
+            retry_only_failures(Box::pin(self.keep_inputs(&inventory)).await)?;
             retry_only_failures(Box::pin(self.carry_accounts(&inventory.target, None)).await)?;
         }
         Ok(())
@@ -170,10 +171,10 @@ impl Visit<'_> {
             {
                 Ok(())
             }
-            None if is_labelled(listed) => {
-                self.release_labelled(&resource.path(&inventory.target, name), reference, listed).await
+            None if self.was_deleted(reference).await? => {
+                self.release_unnamed(inventory, reference, listed, wanted).await
             }
-            None => self.release_unnamed(inventory, reference, listed, wanted).await,
+            None => Ok(()),
         }
     }
 

@@ -162,7 +162,7 @@ async fn of_limits(syncer: &Syncer, region: &Region) {
     let namespaces = Source::metadata(region.api.below("/clusters/*"), "/api/v1/namespaces".to_owned());
     let level = |namespace: &Value| (Key::in_workspace(namespace), label(namespace, ENFORCE).map(str::to_owned));
     let changed = |key: &Key, _: Option<&String>, _: Option<&String>| {
-        syncer.queue.add(&key.consumer, Task::Namespace(key.name.clone()));
+        syncer.queue.add(&key.consumer, Task::Survey { namespace: key.name.clone(), round: LAST_ROUND });
     };
     tokio::join!(
         join_all(limits::resources().into_iter().zip(&region.limits).map(of_kind)),

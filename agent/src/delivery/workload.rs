@@ -8,13 +8,15 @@ use serde_json::Value;
 
 use super::object::generation;
 use super::syncer::Syncer;
-use crate::kubeconfig::text;
+use crate::kubeconfig::{items, text};
 
 /// What a table keeps of a workload, be it an order or a copy.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Facts {
     /// The service account of its pods.
     pub(super) account: Option<String>,
+    /// Whether an item of its pods' `imagePullSecrets` has an empty name.
+    pub(super) has_unnamed_pull_secret: bool,
     /// For an autoscaler: `<kind>/<name>` of its target.
     pub(super) scales: Option<String>,
     /// Whether all pods that it wants are available: ready for its `minReadySeconds`.
@@ -47,6 +49,9 @@ impl Facts {
         let ended = end.and_then(|own| text(&own["lastTransitionTime"]).parse::<Timestamp>().ok());
         Self {
             account: account.map(str::to_owned),
+            has_unnamed_pull_secret: items(&pod["imagePullSecrets"])
+                .iter()
+                .any(|secret| text(&secret["name"]).is_empty()),
             scales: target.is_object().then(|| format!("{}/{}", text(&target["kind"]), text(&target["name"]))),
             is_ready: match kind {
                 "Deployment" | "StatefulSet" => has("availableReplicas", &spec["replicas"]),

@@ -465,9 +465,10 @@ impl Offer {
         let Consent { orders, products, asked, classes, actions, shared_namespaces, template, mounts, .. } =
             &self.consent;
         let names = |all: &[Resource]| all.iter().map(Resource::name).collect::<Vec<_>>();
-        let objects = template
-            .iter()
-            .map(|own| format!("{} {}", text(&own["kind"]), text(&own["metadata"]["name"])).trim().to_owned());
+        let objects = template.iter().map(|own| match text(&own["kind"]) {
+            "Namespace" => "its labels".to_owned(),
+            kind => format!("{kind} {}", text(&own["metadata"]["name"])),
+        });
         let terms = [
             ("writes", names(orders)),
             ("returns", names(products)),

@@ -24,7 +24,7 @@ pub fn create(kind: &Kind, schema: &Schema, object: &Value) -> Vec<Cause> {
     let mut causes = Vec::new();
     metadata::validation::validate(kind, object, &mut causes);
     findings.extend(causes);
-    content(schema, kind.scale.as_ref(), object, None, &mut findings);
+    content(schema, Some(kind), object, None, &mut findings);
     findings.into_causes()
 }
 
@@ -38,26 +38,28 @@ pub fn update(kind: &Kind, schema: &Schema, object: &Value, old: &Value) -> Vec<
     let mut causes = Vec::new();
     metadata::validation::validate_update(object, old, &mut causes);
     findings.extend(causes);
-    content(schema, kind.scale.as_ref(), object, Some(old), &mut findings);
+    content(schema, Some(kind), object, Some(old), &mut findings);
     findings.into_causes()
 }
 
 /// Validates everything but the metadata.
 pub(super) fn content(
     schema: &Schema,
-    scale: Option<&Scale>,
+    kind: Option<&Kind>,
     object: &Value,
     old: Option<&Value>,
     findings: &mut Findings,
 ) {
     let correlated = old.map(|old| Correlated::new(object, old, schema));
     validate::values(schema, object, correlated.as_ref(), &Path::ROOT, findings);
-    if let Some(scale) = scale {
+    if let Some(scale) = kind.and_then(|kind| kind.scale.as_ref()) {
         scale_spec(scale, object, findings);
         scale_status(scale, object, findings);
     }
     object_meta::validate(object, schema, Root::Value, &Path::ROOT, findings);
     match old {
+        // Kubernetes takes some duplicates in its own kinds, such as a container's variables. The cluster judges those.
+        _ if kind.is_some_and(Kind::is_workload) => {}
         Some(old) => lists(schema, object, old, findings),
         None => list::validate(object, schema, &Path::ROOT, findings),
     }

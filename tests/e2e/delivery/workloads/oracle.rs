@@ -33,6 +33,17 @@ const CHANGES: &[Step] = &[
         r#"both patch deploy web -p '{"spec": {"template": {"spec": {"imagePullSecrets": [{"name": "second"}], "serviceAccountName": "default"}}}}' </dev/null && agree deploy/web"#,
         &[],
     ),
+    // No apply can carry a list that has one key twice. Each manifest also drops a field of the one before.
+    works(
+        "set -e; for env in '{name: A, value: a}, {name: A, value: b}' '{name: A, value: c}, {name: A, value: d}' '{name: B}'; do
+           deployment twice \"nodeSelector: {k$RANDOM: v}\" \"env: [$env]\" | both ${verb:-create} -f -; agree deploy/twice; verb=replace
+         done",
+        &["hides previous definition"],
+    ),
+    works(
+        "deployment unnamed \"imagePullSecrets: [{name: ''}]\" | a apply -f - && shows 'has no name' a get deploy unnamed -o jsonpath='{..message}'",
+        &[],
+    ),
     works(
         r#"set -e; both create service clusterip web --tcp 80,81 </dev/null; agree service/web
            for type in LoadBalancer NodePort ClusterIP NodePort; do
@@ -67,6 +78,7 @@ const LIMITS: &[Step] = &[
     ),
     works(
         "set -e; a label namespace small pod-security.kubernetes.io/enforce=restricted; try() { a -n small run $RANDOM --image one; }
+         shows enforce=restricted owner get namespace shop-small --show-labels
          shows 'violates PodSecurity \"restricted' try; a label namespace small pod-security.kubernetes.io/enforce-; shows created try; a delete namespace small --wait=false",
         &[],
     ),
@@ -181,6 +193,21 @@ const EVERYDAY: &[Step] = &[
     ),
 ];
 
+/// The Secrets are newer than the backup of the team's region.
+const BEFORE_RESTORE: &[Step] = &[works(
+    "set -e; a create configmap doomed; a label configmap doomed compute.hanse.dev/deliver=true; shows configmap/doomed there get configmap doomed -o name
+     hanse backup region -q --region us --to us.backup; a create secret generic named --from-literal A=1; a set env deploy/web --from secret/named
+     a create secret generic labelled; a label secret labelled compute.hanse.dev/deliver=true
+     for name in named labelled; do shows secret/$name there get secret $name -o name; done",
+    &[],
+)];
+/// A survey has deleted the ConfigMap, so it has seen that the workspace lacks the Secrets.
+const AFTER_RESTORE: &[Step] = &[works(
+    "set -e; shows '<>' there get deploy web -o jsonpath='<{..env}>'; ! a get secret named || false
+     a delete configmap doomed; gone there get configmap doomed; there get secrets named labelled",
+    &[],
+)];
+
 #[test]
 #[ignore = "needs kubectl, jq and the programs of docs/tour/programs"]
 fn a_cluster_gets_the_same_objects_through_a_workspace_as_directly() -> Result<()> {
@@ -193,5 +220,12 @@ fn a_cluster_gets_the_same_objects_through_a_workspace_as_directly() -> Result<(
 
     let shell = shell(&rig, &format!("{FUNCTIONS}{COMPARISON}{OWNERS}"))?;
     shell.run_all(&WITHOUT_COMPUTE[..1])?;
-    [CHANGES, CONTROLLERS, LIMITS, DELETIONS, EVERYDAY].into_iter().try_for_each(|steps| shell.run_all(steps))
+    let all = [CHANGES, CONTROLLERS, LIMITS, DELETIONS, EVERYDAY, BEFORE_RESTORE];
+    all.into_iter().try_for_each(|steps| shell.run_all(steps))?;
+
+    rig.federation.kill("us-1")?;
+    rig.run("rm -r us-1/data && hansed restore --from us.backup --config us-1/hansed.toml")?;
+    rig.federation.start("us-1")?;
+    runtime.block_on(rig.federation.ready("us-1"))?;
+    shell.run_all(AFTER_RESTORE)
 }

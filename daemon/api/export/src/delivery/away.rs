@@ -83,7 +83,7 @@ pub(super) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, pla
 
     let problem = reachability
         .absence(cluster)
-        .map(|absence| (CLUSTER_AWAY, format!("{absence}: the status of objects is from before, and changes wait")));
+        .map(|absence| (CLUSTER_AWAY, format!("{absence}: the status of objects is from before, and changes wait until it returns, or until the export's owner declares it lost")));
     changes.set_condition(binding, CLUSTER_REACHABLE, problem.as_ref());
 }
 

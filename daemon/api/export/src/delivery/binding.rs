@@ -41,6 +41,7 @@ pub(crate) fn compute_status(changes: &mut Changes<'_>, binding: &mut Value, off
             false => record.deleted.insert(namespace, uid),
         };
     }
+    record.inputs.retain(|namespace, _| record.delivered.contains_key(namespace));
     set_annotation(binding, RECORD, &json!(record).to_string());
 }
 
@@ -104,7 +105,7 @@ pub(crate) fn hand_over(cluster: &ClusterId, binding: &mut Value, successor: &mu
         let mut own = own.unwrap_or_else(|| Record { consumer: cluster.to_string(), ..Record::default() });
         own.delivered.extend(record.delivered);
         own.deleted.extend(record.deleted);
-        own.labelled.extend(record.labelled);
+        own.inputs.extend(record.inputs);
         own.predecessors.extend(record.predecessors.into_iter().chain([metadata::uid(binding).to_owned()]));
         set_annotation(successor, RECORD, &json!(own).to_string());
     }

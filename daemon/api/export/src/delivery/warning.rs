@@ -1,7 +1,7 @@
 //! Warns a workspace with compute of objects that will act otherwise than they would in a cluster.
 
 use hanse_base::id::ClusterId;
-use hanse_delivery::pod_security::ENFORCE;
+use hanse_delivery::pod_security::{ENFORCE, LEVELS};
 use hanse_delivery::{dns, order};
 use hanse_schema::metadata;
 use hanse_schema::value::{items, text};
@@ -26,7 +26,7 @@ pub(super) fn of_any_kind(
         ("", "configmaps") => of_names(context, cluster, compute, object),
         ("rbac.authorization.k8s.io", "rolebindings" | "clusterrolebindings") => of_rights(object),
         ("", plural @ ("resourcequotas" | "limitranges")) => of_limit(compute, plural),
-        ("", "namespaces") if metadata::label(object, ENFORCE).is_some() => of_limit(compute, "namespaces"),
+        ("", "namespaces") => metadata::label(object, ENFORCE).and_then(|level| of_level(compute, level)),
         _ => None,
     };
     let has_new_owners = metadata::owner_references(object) != metadata::owner_references(old);
@@ -43,6 +43,13 @@ pub(super) fn of_names(
     let (prefix, state) = (binding.prefix.as_ref()?, context.home.read_local());
     let is_own = |namespace: &str| exists(&state, cluster, namespace);
     order::content(object).find_map(|(_, value)| dns::warning(value, prefix, &is_own))
+}
+
+fn of_level(compute: &Binding, level: &str) -> Option<String> {
+    if LEVELS.contains(&level) {
+        return of_limit(compute, "namespaces");
+    }
+    Some(format!("the label {ENFORCE} has no effect: it must be one of {}", LEVELS.join(", ")))
 }
 
 /// A limit goes down only if the agent may read it.
