@@ -163,9 +163,10 @@ impl State {
         self.parcel_row(id).filter(|_| is_unopened)
     }
 
-    /// Whether this lineage has found that a workspace is back after its deletion, and has let it claim its name last.
-    pub(crate) fn has_returned(&self, row: &Row) -> bool {
-        self.format >= format::WITH_YIELDING && self.restored.is_some() && has_last_claim(row) && !self.is_old(row)
+    /// Whether this lineage has let a deleted workspace claim its name last, and a copy's row is from before that.
+    pub(crate) fn has_returned_since(&self, own: &Row, copied: &Row) -> bool {
+        let has_claimed = has_last_claim(own) && !self.is_old(own) && last_lamport(own) > last_lamport(copied);
+        has_claimed && self.format >= format::WITH_YIELDING && self.restored.is_some()
     }
 
     /// Whether the workspace was here before this lineage, also if that has renamed it since.

@@ -41,7 +41,7 @@ impl Steps<'_> {
     fn keep_at_home(&mut self, row: &Row, epoch: Epoch) -> Result<(), Refusal> {
         let (id, here) = (&row.id, self.row_at_home(&row.id)?);
         // Another copy has shown that the workspace was deleted after this move.
-        if row.epoch == epoch && !row.deleted && self.state.has_returned(&here) {
+        if row.epoch == epoch && !row.deleted && self.state.has_returned_since(&here, row) {
             return Ok(());
         }
         let version = here.version.max(row.version).saturating_add(1);
