@@ -134,23 +134,22 @@ impl Question {
     pub(crate) async fn prepare(&self, pod: &Value) -> Result<String, String> {
         let pass = Pass::of(&self.syncer, &self.consumer).ok_or("its agent has not read the workspace yet")?;
         let visit = pass.visit(&self.namespace);
+        let target = visit.settle_patiently().await.map_err(|stop| stop.to_string())?;
         let mut attempts = 0..20;
-        let target = loop {
-            let prepare = async {
-                let target = visit.settle_patiently().await?;
+        loop {
+            let carry = async {
                 visit.carry_changed_limits().await?;
                 visit.carry_each(&target, named(pod)).await?;
-                visit.carry_accounts(&target, Facts::of(pod, "Pod").account.as_deref()).await?;
-                Ok(target)
+                visit.carry_accounts(&target, Facts::of(pod, "Pod").account.as_deref()).await.map(drop)
             };
-            match Box::pin(prepare).await {
+            match Box::pin(carry).await {
                 // A pass may carry the same objects at the same time.
                 Err(Stop::Failed(Failure::Status(..))) if attempts.next().is_some() => {
                     tokio::time::sleep(NAMESPACE_POLL / 5).await
                 }
-                prepared => break prepared.map_err(|stop| stop.to_string())?,
+                carried => break carried.map_err(|stop| stop.to_string())?,
             }
-        };
+        }
 
         // No watch tells of the pod, and its events must come up.
         self.syncer.queue.add(&self.consumer, Task::Survey { namespace: self.namespace.clone(), round: 0 });
