@@ -42,10 +42,10 @@ fn no_seed_breaks_a_promise() {
 }
 
 #[test]
-#[ignore = "slow: four runs"]
+#[ignore = "slow: three runs"]
 fn the_life_of_tenants_breaks_no_promise_and_repeats() {
     let (shape, mut verbs) = (Shape { tenants: Some(true), daemons: Some(1), ..shape() }, BTreeSet::new());
-    for seed in [1, 11, 17] {
+    for seed in [1, 11] {
         let report = run(seed, &shape, 0).unwrap();
         let again =
             format!("cargo run --release -p hanse-sim -- run --seed {seed} --chaos 6 --daemons 1 --tenants true");
@@ -67,12 +67,13 @@ fn the_life_of_tenants_breaks_no_promise_and_repeats() {
         "delete a service account",
         "take a role out of an aggregation",
         "narrow an aggregation rule",
+        "replace a rule that excludes a label",
+        "demand a label that a member has lost",
         "invite an agent again",
     ];
     let of_disasters = [
         "revoke a name everywhere",
         "restore root",
-        "remove a lost region",
         "check the paths when a restored region begins to serve",
         "take lost users back",
         "restore a workspace as a drill",
@@ -162,9 +163,9 @@ fn a_workspace_moves_through_late_steps_and_a_takeover_of_its_source() {
 }
 
 #[test]
-#[ignore = "slow: a run of tenants"]
+#[ignore = "slow: two runs of tenants"]
 fn tenants_move_and_are_restored_under_their_own_ids() {
-    let verbs = move_in(28, true, None);
+    let verbs = &move_in(4, true, None) | &move_in(12, true, None);
     let of_credentials = [
         "end a bound token",
         "end a bound token after a move",
@@ -172,9 +173,15 @@ fn tenants_move_and_are_restored_under_their_own_ids() {
         "delete a workspace right after a revocation",
         "restore a workspace that has ended credentials",
     ];
-    for verb in
-        ["restore under its own id", "bequeath a tombstone", "forget a tombstone"].into_iter().chain(of_credentials)
-    {
+    let of_workspaces = [
+        "restore under its own id",
+        "restore a source from during a move",
+        "restore a target from during a move",
+        "remove a lost region",
+        "bequeath a tombstone",
+        "forget a tombstone",
+    ];
+    for verb in of_workspaces.into_iter().chain(of_credentials) {
         assert!(verbs.contains(verb), "no seed does this: {verb}");
     }
 }
