@@ -26,6 +26,10 @@ owner() { kubectl --kubeconfig "$HERE/kube.kubeconfig" "$@"; }
 at() { kubectl --server "$SERVER/clusters/root:$1" "${@:2}"; }
 shows() { local out; until out=$("${@:2}" 2>&1); [[ $out == *"$1"* ]]; do ((SECONDS < ${PATIENCE:-55})) || { echo "$out"; return 1; }; sleep 0.1; done; echo "$out"; }
 gone() { shows NotFound "$@"; }
+as_agent() {
+    jq -j '.key, .certificate' agent.json >agent.pem
+    kubectl --kubeconfig /dev/null --server "$SERVER$1" --insecure-skip-tls-verify --client-certificate agent.pem --client-key agent.pem "${@:2}"
+}
 object() { echo "{\"apiVersion\": \"sea.example.com/v1\", \"kind\": \"$1\", \"metadata\": {\"name\": \"$2\"}, \"spec\": ${3:-{\}}}"; }
 boat() { object Boat "$2" "${3:-{\}}" | at "$1" apply -f - "${@:4}"; }
 delivered() { at "$1" wait --for condition=Delivered "boat/$2" --timeout ${PATIENCE:-55}s "${@:3}"; }

@@ -22,10 +22,6 @@ raw() { kubectl --kubeconfig mallory --server "$SERVER" get --raw "$1"; }
 id() { kubectl get workspace "$1" -o jsonpath={.spec.cluster}; }
 act() { raw "/clusters/root:${WS:-evil}/apis/actions.sea.example.com/v1/namespaces/$1"; }
 export_user() { owner --as "hanse-export:$(id provider):boats" "$@"; }
-as_agent() {
-    jq -j '.key, .certificate' agent.json >agent.pem
-    kubectl --kubeconfig /dev/null --server "$SERVER$1" --insecure-skip-tls-verify --client-certificate agent.pem --client-key agent.pem "${@:2}"
-}
 "#;
 
 const SCENE: &str = r#"set -e

@@ -8,9 +8,9 @@ use super::Claim;
 use crate::client::ClientError;
 use crate::kube::Kube;
 
-/// The claims by which the agent reads a consumer's limits, and reports their use.
+/// The claims by which the agent reads a consumer's limits. A workspace's admin holds these permissions, and can accept them.
 pub(super) const CLAIMS: [Claim; 3] = [
-    ("", "resourcequotas", &["get", "list", "watch", "patch"]),
+    ("", "resourcequotas", &["get", "list", "watch"]),
     ("", "limitranges", &["get", "list", "watch"]),
     ("", "namespaces", &["get", "list", "watch"]),
 ];

@@ -122,6 +122,8 @@ pub struct Claim {
     pub read_at: Revision,
     /// Whether the provider is the agent of a cluster that the export names.
     pub is_of_agent: bool,
+    /// The only annotation that a write changes. The rest of the object stays as it is stored.
+    pub only_annotation: Option<&'static str>,
 }
 
 /// The objects that several claims grant access to together.

@@ -76,6 +76,16 @@ const LIMITS: &[Step] = &[
          shows 'pods: 1/1, requests.cpu: 250m/1' s get quota q; s delete quota q; shows created s run two --image one",
         &["403 Forbidden", "requested: services.loadbalancers=1", "requested: pods=1"],
     ),
+    // The agent reports a quota's use, and changes nothing else of it.
+    works(
+        r#"set -e; a -n small create quota q --hard pods=9
+           agent() { as_agent /services/apiexport/root/compute/clusters/$(kubectl get workspace shop -o jsonpath={.spec.cluster}) -n small "$@"; }
+           agent patch quota q --type merge -p '{"metadata": {"finalizers": ["a.b/c"]}, "spec": {"hard": {"pods": "99"}}}'
+           agent patch quota q --subresource status --type merge -p '{"status": {"hard": {"pods": "99"}}}' -o jsonpath='{.status}' | { ! grep 99; }
+           ! agent apply --server-side -f - <<<'!!map {apiVersion: v1, kind: ResourceQuota, metadata: {name: new}}' || false
+           a -n small get quota -o jsonpath='[{..spec.hard.pods}{..finalizers}] [{..metadata.name}]'; a -n small delete quota q"#,
+        &["resourcequota/q patched", "Forbidden", "[9] [q]"],
+    ),
     works(
         "set -e; a label namespace small pod-security.kubernetes.io/enforce=restricted; try() { a -n small run $RANDOM --image one; }
          shows enforce=restricted owner get namespace shop-small --show-labels

@@ -43,6 +43,11 @@ pub(crate) async fn complete(
     warnings: &mut Vec<String>,
 ) -> Result<(), ApiError> {
     let forbidden = |object: &Value, why: &str| Err(ApiError::forbidden(context.subject(metadata::name(object)), why));
+    if let Some(key) = context.claim.and_then(|claim| claim.only_annotation) {
+        let written = std::mem::replace(object, old.clone());
+        binding::copy_annotation(object, &written, key);
+        return Ok(());
+    }
     if is_by_agent(context) {
         // As in a cluster, no manager owns what is assigned: it must not hold a list item that its user removes.
         if context.kind.is_workload() && context.subresource == Subresource::Object && !old.is_null() {

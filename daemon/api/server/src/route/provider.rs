@@ -35,6 +35,7 @@ use hanse_api_kinds::crds::ServedKind;
 use hanse_api_kinds::outline::Schemas;
 use hanse_api_kinds::permission_claim::claimable;
 use hanse_api_publication::excerpt;
+use hanse_delivery::order::USED;
 
 /// The limit for another region's list of one consumer's bindings of one export.
 const BINDINGS_BYTES_MAX: usize = 4 << 20;
@@ -260,6 +261,9 @@ impl Scope<'_> {
         {
             return Some((self.services.crds.at(self.state, &key, &path.version)?, with(verbs), None));
         }
+        if let Some(claim) = self.to_report_use(path) {
+            return Some((built_in()?, claim, None));
+        }
         let Some((storage, claim, requirement)) = self.claim(path) else {
             let name = qualified(resource.0, resource.1);
             let key = self.former().into_iter().find(|key| shown_name(key.namespace()) == name)?;
@@ -274,6 +278,16 @@ impl Scope<'_> {
             built_in()
         };
         Some((found.filter(|found| !found.kind.is_cached())?, claim, requirement))
+    }
+
+    /// An agent writes the use of each quota that it may read. A claim to patch quotas would let it raise them, too, so a
+    /// workspace's admin could not accept that.
+    fn to_report_use(&self, path: &ResourcePath) -> Option<Claim> {
+        let is_quota = (&*path.group, &*path.resource) == ("", "resourcequotas");
+        self.agent.filter(|_| is_quota && path.verb == Verb::Patch)?;
+        let storage = self.offer.claim_on((&path.group, &path.resource))?.storage()?;
+        let reading = self.accepted(&storage).find(|claim| claim.allows("get") && !claim.allows("patch"))?;
+        Some(Claim { verbs: vec!["patch".to_owned()], only_annotation: Some(USED), ..reading.clone() })
     }
 
     /// The bound CRD at a path, if the export claims that resource of another export.
